@@ -1,4 +1,4 @@
-//! Decides the answer to a DNS question. Pure: it depends only on the served zones and the client's line.
+//! Decides the answer to a DNS question. Pure: it depends only on the served zones and the client's ISP line.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::CNAME;
@@ -18,7 +18,7 @@ pub(crate) struct Question<'a> {
     /// The queried name, in the client's spelling.
     pub(crate) name: &'a Name,
     pub(crate) rtype: RecordType,
-    /// The line of the client.
+    /// The ISP line of the client.
     pub(crate) line: &'a LineCode,
     /// A random number, new for each question. It selects among weighted values.
     pub(crate) dice: u64,
@@ -43,7 +43,7 @@ pub(crate) struct Answer {
     pub(crate) answers: Vec<Record>,
     pub(crate) authorities: Vec<Record>,
     pub(crate) additionals: Vec<Record>,
-    /// Whether clients on other lines may get a different answer.
+    /// Whether clients on other ISP lines may get a different answer.
     pub(crate) differs_by_line: bool,
     /// Whether a weighted value was selected at random.
     pub(crate) is_random: bool,

@@ -25,7 +25,7 @@ pub(crate) struct StoredSet {
     pub(crate) modified: Option<Revision>,
 }
 
-/// The record sets that a transaction changes, and those that could conflict with them.
+/// The DNS record sets that a store transaction changes, and those that could conflict with them.
 pub(crate) type Sets = BTreeMap<RecordKey, StoredSet>;
 
 /// An opaque ID for one version of a record set, made from the store revision that wrote it.
@@ -33,7 +33,7 @@ pub(crate) fn handle(modified: Revision) -> String {
     modified.to_string()
 }
 
-/// Decides one change and applies it to `sets`.
+/// Decides the outcome of one requested change of a record set, and applies it to `sets`.
 pub(crate) fn decide(
     zone: &ZoneName,
     sets: &mut Sets,
@@ -74,8 +74,8 @@ pub(crate) fn decide(
     Ok(Outcome::Applied)
 }
 
-/// Whether two record sets of a name exclude each other: one is a CNAME and they are on the same
-/// line. A delegation and a DNAME count for all lines.
+/// Whether two record sets of a name exclude each other: one is a CNAME and they are on the same ISP line. A delegation
+/// and a DNAME count for all lines.
 pub(crate) fn clash(one: &RecordKey, other: &RecordKey) -> bool {
     let cuts = [one, other].iter().any(|it| it.rtype.is("NS") || it.rtype.is("DNAME"));
     one != other

@@ -21,17 +21,17 @@ use crate::zone::{Apex, Zone};
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     zones: HashMap<LowerName, Zone>,
-    /// The documents that cannot be served, by key, each with the reason.
+    /// The stored zone and record set documents that cannot be served, by key, each with the reason.
     unusable: OrdMap<Key, String>,
 }
 
 /// Why a document in the store is not served.
 #[derive(Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub(crate) enum Unusable {
-    /// The document cannot be read.
+    /// The stored document of a zone or record set cannot be decoded.
     #[error(transparent)]
     Document(#[from] DocumentError),
-    /// The document can be read, but its content cannot be served.
+    /// The stored document of a zone or record set can be decoded, but its content cannot be served.
     #[error("the document {key} in the store cannot be served: {reason}")]
     Content { key: String, reason: String },
 }
@@ -53,7 +53,7 @@ impl Catalog {
         taken
     }
 
-    /// The zone name and the reason for each document that cannot be served.
+    /// The zone name and the reason for each stored zone or record set document that cannot be served.
     pub(crate) fn faults(&self) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
         let faults = self.unusable.iter();
         faults.map(|(key, why)| (from_key_part(key.split('/').nth(1).unwrap_or(key)), why.as_str()))

@@ -40,7 +40,7 @@ impl<'a> CookieOption<'a> {
 pub(crate) struct Cookie {
     /// The data of the option in the response.
     pub(crate) data: [u8; 24],
-    /// Whether the query has returned a valid cookie of this group.
+    /// Whether the query has returned a valid cookie that a member of this Raft group issued.
     pub(crate) is_valid: bool,
 }
 

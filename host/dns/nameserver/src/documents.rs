@@ -30,7 +30,8 @@ const SETS: &str = "local-set/";
 pub(crate) struct ZoneDocument {
     /// Increases with every change of the zone.
     pub(crate) serial: Serial,
-    /// The contents of the zone's SOA and NS records, from the binding's settings.
+    /// The contents of the zone's SOA and NS records, from the settings of the `local` provider that the zone is bound
+    /// to.
     pub(crate) authority: Authority,
 }
 

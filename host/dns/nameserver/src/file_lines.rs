@@ -19,16 +19,17 @@ const TOPIC: &str = "nameserver/lines";
 /// How long to wait for another member's list of lines: enough for the round trip to another city.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// This member's lines files, and access to the line codes of the other members.
+/// This member's files that assign client networks to ISP lines, and access to the line codes in the other members'
+/// files.
 #[derive(Clone, Default)]
 pub(crate) struct FileLines {
     files: Arc<[Source]>,
-    /// The imported table of networks and their lines, which all members share.
+    /// The imported table of networks and their ISP lines, which all members share.
     pub(crate) imported: Option<watch::Receiver<Arc<LineTable>>>,
 }
 
 impl FileLines {
-    /// Registers a handler that tells other members which lines this member's files define.
+    /// Registers a handler that tells other members which ISP lines this member's files of client networks define.
     pub(crate) fn share(member: &Member, files: Vec<Source>) -> Self {
         let lines = Self { files: files.into(), imported: None };
         let shared = lines.clone();
@@ -39,7 +40,8 @@ impl FileLines {
         lines
     }
 
-    /// The lines in the files of all members that answer and in the imported table, with all their parent lines.
+    /// The codes of the ISP lines in the network lists of all members that answer and in the imported table, with all
+    /// their parent lines.
     pub(crate) async fn all(&self, member: &Member) -> BTreeSet<LineCode> {
         let others = member.addresses().into_keys();
         let asked = others.filter(|id| *id != member.id()).map(|id| async move {
@@ -54,8 +56,8 @@ impl FileLines {
         lines.iter().flat_map(LineCode::lineage).collect()
     }
 
-    /// The lines in this member's files. The files are read on every call, so a line counts as soon as it is written
-    /// there. Errors in them are left to the DNS server to report.
+    /// The ISP lines in this member's files of client networks. The files are read on every call, so a line counts as
+    /// soon as it is written there. Errors in them are left to the DNS server to report.
     async fn own(self) -> BTreeSet<LineCode> {
         if self.files.is_empty() {
             return BTreeSet::new();

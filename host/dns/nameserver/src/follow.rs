@@ -31,7 +31,7 @@ pub(crate) async fn read(
     Ok((catalog, state.revision()))
 }
 
-/// Follows the store from `revision` on, until `shutdown`.
+/// Applies the store's changes after `revision` to the in-memory zones, until `shutdown`.
 pub(crate) async fn follow(
     member: &Member,
     catalogs: &Catalogs,

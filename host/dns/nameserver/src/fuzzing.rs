@@ -53,8 +53,8 @@ pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses a lines file. `None` if it has an error; otherwise whether a sample client of each line is located on that
-/// line.
+/// Parses a file that assigns client networks to ISP lines. `None` if it has an error; otherwise whether a sample
+/// client of each line is located on that line.
 pub fn lines(text: &str) -> Option<bool> {
     let list = LineList::parse(text, None);
     let lines = Lines::new(&list.entries);

@@ -1,4 +1,5 @@
-//! Finds the line of a client: in the member's lines files, or else in the group's imported line data.
+//! Finds the ISP line of a client: in the member's own files of networks, or else in the table that the group has
+//! imported.
 //!
 //! In the files that assign client networks to lines, the longest matching prefix wins. A network that is listed on
 //! several lines belongs to the first.
@@ -25,18 +26,18 @@ pub(crate) struct Lines {
 #[derive(Debug)]
 struct FromFiles {
     table: LineTable,
-    /// The networks that are listed on several lines, each with the line that wins and one of the others.
+    /// The networks that are listed on several ISP lines, each with the line that wins and one of the others.
     clashes: BTreeMap<IpNet, (LineCode, LineCode)>,
 }
 
-/// The result of looking up a client's line.
+/// The result of looking up a client's ISP line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Located<'a> {
-    /// The client's line.
+    /// The client's ISP line.
     pub(crate) line: &'a LineCode,
-    /// The address that determined the line: the client's, or its resolver's.
+    /// The address that determined the ISP line: the client's, or its resolver's.
     pub(crate) by: IpAddr,
-    /// All addresses that share this many leading bits with the client are on the same line.
+    /// All addresses that share this many leading bits with the client are on the same ISP line.
     pub(crate) scope: u8,
 }
 
@@ -48,7 +49,8 @@ impl Default for Lines {
 }
 
 impl Lines {
-    /// Builds the mapping from the entries of lines files, without imported data.
+    /// Builds the mapping from client networks to ISP lines out of the entries of this member's files, without imported
+    /// data.
     pub(crate) fn new<'a>(entries: impl IntoIterator<Item = &'a ListEntry>) -> Self {
         let mut entries: Vec<&ListEntry> = entries.into_iter().collect();
         // Sort each network before the networks within it. Equal networks keep their order in the files.
@@ -69,7 +71,8 @@ impl Lines {
         }
     }
 
-    /// A copy with the same lines files and different imported data.
+    /// A copy of this mapping from networks to ISP lines, with the same entries from files and a different imported
+    /// table.
     pub(crate) fn with_imported(&self, imported: Arc<LineTable>) -> Self {
         Self { files: Arc::clone(&self.files), imported, default: self.default.clone() }
     }
@@ -78,7 +81,7 @@ impl Lines {
         Arc::clone(&self.imported)
     }
 
-    /// The line of an address.
+    /// The ISP line that an address belongs to.
     pub(crate) fn locate(&self, client: IpAddr) -> Located<'_> {
         let (line, scope) = match self.files.table.locate(client) {
             (None, unlisted) => {
@@ -90,7 +93,7 @@ impl Lines {
         Located { line: line.unwrap_or(&self.default), by: client, scope }
     }
 
-    /// The line of a client that asks through a resolver. A private client address that is on no line says nothing
+    /// The ISP line of a client that asks through a resolver. A private client address that is on no line says nothing
     /// about where the client is, so the resolver's address is used instead (RFC 7871 §11.3).
     pub(crate) fn locate_behind(&self, client: IpAddr, resolver: IpAddr) -> Located<'_> {
         let located = self.locate(client);
@@ -102,13 +105,13 @@ impl Lines {
         }
     }
 
-    /// The lines that have addresses.
+    /// The codes of the ISP lines that have client networks.
     pub(crate) fn codes(&self) -> impl Iterator<Item = &LineCode> {
         self.files.table.lines().chain(self.imported.lines())
     }
 
-    /// A sample client address for each line, including `default`. Each address maps to its line whichever resolver the
-    /// query comes through.
+    /// A sample client address for each ISP line, including `default`. Each address maps to its line whichever resolver
+    /// the query comes through.
     pub(crate) fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         let files = &self.files.table;
         let mut clients = self.imported.clients(|client| files.locate(client).0.is_none());
@@ -121,7 +124,7 @@ impl Lines {
         clients
     }
 
-    /// A warning about the networks that are listed on several lines, if there are any.
+    /// A warning about the networks that are listed on several ISP lines, if there are any.
     pub(crate) fn clashes(&self) -> Option<Message> {
         let (network, (line, other)) = self.files.clashes.first_key_value()?;
         Some(message!(
@@ -132,7 +135,7 @@ impl Lines {
         ))
     }
 
-    /// The number of address ranges in the table built from the lines files.
+    /// The number of address ranges in the table built from the files that assign networks to ISP lines.
     pub(crate) fn len(&self) -> usize {
         self.files.table.range_count()
     }
@@ -230,14 +233,15 @@ mod tests {
     }
 
     proptest! {
-        /// The flattened lists give the same result as a search of all networks, for every address
-        /// in the scope.
+        /// The sorted, non-overlapping address ranges give the same result as a search of all networks, for every
+        /// address in the scope.
         #[test]
         fn flattened_lists_agree_with_the_definition(
             networks in prop::collection::vec((any::<u8>(), 0u8..=8, 0usize..3), 0..12),
             client in any::<u8>(),
         ) {
-            // The test networks differ only in the last octet. If a network appears twice, its first line wins.
+            // The test networks differ only in the last octet. If a network appears twice, the first ISP line that
+            // lists it wins.
             let mut list: Vec<(u8, u8, &str)> = Vec::new();
             for (octet, length, line) in networks {
                 let base = octet & u8::MAX.checked_shl(8 - u32::from(length)).unwrap_or(0);

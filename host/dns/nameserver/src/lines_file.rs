@@ -23,14 +23,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::lines::Lines;
 
-/// How often the lines files are polled for changes. A poll reads only their metadata, so it is cheap. Unlike file
-/// system notifications, it works on every file system and with every way of replacing a file.
+/// How often the files that assign networks to ISP lines are polled for changes. A poll reads only their metadata, so
+/// it is cheap. Unlike file system notifications, it works on every file system and with every way of replacing a file.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The file in the data directory that stores the last good version of each lines file.
+/// The file in the data directory that stores the last good version of each file that assigns networks to ISP lines.
 const LAST_GOOD: &str = "last-good-lines.json";
 
-/// The path of a lines file, with a line code if the file lists the networks of only that line.
+/// The path of a file that assigns networks to ISP lines, with a line code if the file lists the networks of only that
+/// line.
 pub(crate) type Source = (PathBuf, Option<LineCode>);
 
 /// Distinguishes versions of a file: its inode, its size, and when its content or permissions last changed.
@@ -61,8 +62,8 @@ struct Followed {
 }
 
 impl LinesFiles {
-    /// Reads the lines files. Without any, every client is on the line `default`. `data` is the directory for the last
-    /// good lists.
+    /// Reads the files that assign networks to ISP lines. Without any, every client is on the line `default`. `data` is
+    /// the directory that keeps the last valid version of each file.
     pub(crate) fn open(sources: Vec<Source>, data: Option<&Path>) -> Self {
         let mut files = Files {
             all: sources.into_iter().map(Followed::new).collect(),
@@ -89,7 +90,8 @@ impl LinesFiles {
         self.faults.read().clone()
     }
 
-    /// The networks in the lines files that contain `address`, the most specific first. The first one decides the line.
+    /// The networks in the files of ISP lines that contain `address`, the most specific first. The first one decides
+    /// the line.
     pub(crate) fn matches(&self, address: IpAddr) -> Vec<LineMatch> {
         let files = self.files.lock();
         let mut found = Vec::new();
@@ -107,7 +109,8 @@ impl LinesFiles {
         found.collect()
     }
 
-    /// Uses the imported table for addresses that no lines file lists. Call it before [`Self::follow`].
+    /// Uses the group's imported table of ISP lines for addresses that none of these files lists. Call it before
+    /// [`Self::follow`].
     pub(crate) fn fall_back_to(&self, mut imported: watch::Receiver<Arc<LineTable>>) {
         self.take_in(&mut imported);
         *self.imported.lock() = Some(imported);
@@ -119,7 +122,8 @@ impl LinesFiles {
         *lines = Arc::new(lines.with_imported(table));
     }
 
-    /// Follows the files and the imported data until `shutdown`.
+    /// Updates the mapping from networks to ISP lines whenever the files or the imported table change, until
+    /// `shutdown`.
     pub(crate) async fn follow(self: &Arc<Self>, shutdown: &CancellationToken) {
         let imported = self.imported.lock().take();
         let follow_imported = async {

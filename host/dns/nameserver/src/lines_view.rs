@@ -14,10 +14,10 @@ use crate::lines_file::LinesFiles;
 use crate::options::Options;
 use crate::shared::Shared;
 
-/// How many lines a warning names.
+/// The most ISP lines that one warning names.
 const NAMED: usize = 20;
 
-/// What is wrong with the lines files.
+/// The errors and warnings about the files that assign client networks to ISP lines.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinesReport {
     /// The files assigning networks to lines that cannot be used, each with how their clients are answered meanwhile.
@@ -31,20 +31,20 @@ pub struct LinesReport {
 pub struct LinesView(pub(crate) Arc<Shared>);
 
 impl LinesView {
-    /// A sample address for each line that has networks, including `default`. A query with this address as a
+    /// A sample address for each ISP line that has networks, including `default`. A query with this address as a
     /// full-length client subnet is answered for that line.
     pub fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         self.0.lines.current().clients()
     }
 
-    /// Makes the server look up clients in the imported data if its lines files do not list them. Call it before the
-    /// server runs.
+    /// Makes the server look up a client's ISP line in the group's imported table if its own files do not list the
+    /// client. Call it before the server runs.
     pub fn fall_back_to(&self, imported: watch::Receiver<Arc<LineTable>>) {
         self.0.lines.fall_back_to(imported);
     }
 
-    /// The networks in the lines files that contain `address`. The first one decides the line. Blocks while a file is
-    /// being read.
+    /// The networks in the files of ISP lines that contain `address`. The first one decides the line. Blocks while a
+    /// file is being read.
     pub fn matches(&self, address: IpAddr) -> Vec<LineMatch> {
         self.0.lines.matches(address)
     }
@@ -55,7 +55,7 @@ impl LinesView {
         catalog.faults().map(|(zone, why)| (zone.into_owned(), why.to_owned())).collect()
     }
 
-    /// The current errors and warnings about the lines files.
+    /// The current errors and warnings about the files that assign networks to ISP lines.
     pub fn report(&self) -> LinesReport {
         let catalog = Arc::clone(&self.0.catalogs.borrow());
         let mut unused = own_lines(&self.0.lines.current());

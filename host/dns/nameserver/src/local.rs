@@ -26,14 +26,15 @@ use crate::wire;
 
 /// The number of record sets on one page.
 const PAGE: usize = 1_000;
-/// The most changes in one call and in one transaction.
+/// The most changes of record sets in one provider call, and in one store transaction.
 const CHANGES: usize = 500;
 /// The most bytes of record contents in one transaction. JSON escaping can make them six times as large, and a
 /// transaction holds 8 MiB.
 const CONTENT_BYTES: usize = 1 << 20;
 /// The most keys that one transaction deletes. A key has at most 4 KiB.
 const DELETES: usize = 1_000;
-/// The lines that other providers commonly use. Lines files and the settings can name more.
+/// The ISP lines that other DNS providers commonly use. The files that assign networks to lines, and the provider's
+/// settings, can name more.
 const LINES: [(&str, &str); 6] = [
     ("default", "Everyone else"),
     ("CT", "China Telecom"),
@@ -43,7 +44,7 @@ const LINES: [(&str, &str); 6] = [
     ("OverSea", "Outside of mainland China"),
 ];
 
-/// A binding of the provider `local`.
+/// A configured instance of the DNS provider `local`, which keeps the embedded DNS server's zones in the store.
 pub(crate) struct Local {
     member: Member,
     documents: Documents,
@@ -51,7 +52,7 @@ pub(crate) struct Local {
     files: FileLines,
 }
 
-/// Why a step of the provider failed.
+/// Why an operation of the DNS provider `local` failed: because of the store, or of its settings.
 #[derive(Debug, thiserror::Error, ToMessage)]
 enum Failed {
     #[error(transparent)]
@@ -264,8 +265,8 @@ impl DnsProvider for Local {
     }
 
     async fn validate(&self) -> Result<(), ProviderError> {
-        // The settings were checked when the binding was connected, and there is no external
-        // service to ask.
+        // There is nothing to validate: the settings were checked when this provider was set up, and there is no
+        // external service to ask.
         Ok(())
     }
 

@@ -30,8 +30,8 @@ pub struct Nameserver {
 }
 
 impl Nameserver {
-    /// Reads the zones and the lines, and binds `options.listen`. Returns none if that is not set.
-    /// An error names the option that is wrong.
+    /// Reads the zones and the networks of the ISP lines, and binds `options.listen`. Returns `None` if no listen
+    /// address is set. An error names the option that is wrong.
     pub async fn start(
         member: Member,
         options: Options,
@@ -65,7 +65,7 @@ impl Nameserver {
         self.sockets.addresses[0]
     }
 
-    /// Access to the mapping from clients to lines, and to the errors in the lines files.
+    /// Access to the mapping from clients to ISP lines, and to the errors in the files that define it.
     pub fn lines(&self) -> LinesView {
         LinesView(Arc::clone(&self.shared))
     }

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::documents::SetDocument;
 use crate::wire;
 
-/// The record sets at a name, on all lines: one [`ServedSet`] after the other.
+/// The record sets at a name, on all ISP lines: one [`ServedSet`] after the other.
 #[derive(Default)]
 pub(crate) struct Node(pub(crate) Bytes);
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct ServedSet<'a> {
     code: u16,
-    /// The set's line; `None` stands for `default`.
+    /// The record set's ISP line; `None` stands for `default`.
     line: Option<&'a str>,
     set_id: &'a str,
     ttl: u32,
@@ -23,7 +23,7 @@ struct ServedSet<'a> {
     values: &'a [u8],
 }
 
-/// An enabled value.
+/// One value of a record set that is not disabled, and so may be served.
 #[derive(Serialize, Deserialize)]
 struct ServedValue<'a> {
     /// The record data in wire format.
@@ -82,28 +82,28 @@ impl Node {
         unpack(&self.0)
     }
 
-    /// Whether the name has a record set of this type on any line.
+    /// Whether the name has a record set of this type on any ISP line.
     pub(crate) fn has(&self, rtype: RecordType) -> bool {
         self.types_on_all_lines().any(|it| it == rtype)
     }
 
-    /// The type of each record set, whatever its line.
+    /// The type of each record set, whatever its ISP line.
     pub(crate) fn types_on_all_lines(&self) -> impl Iterator<Item = RecordType> {
         self.sets().map(|set| set.code.into())
     }
 
-    /// The line of each record set that is not on `default`.
+    /// The ISP line of each record set that is not on `default`.
     pub(crate) fn lines(&self) -> impl Iterator<Item = &str> {
         self.sets().filter_map(|set| set.line)
     }
 
-    /// Whether clients on different lines may see different record sets here.
+    /// Whether clients on different ISP lines may see different record sets here.
     pub(crate) fn differs_by_line(&self) -> bool {
         self.lines().next().is_some()
     }
 
-    /// The sets on exactly this line, whether they are stored under its code (`CT`) or its Chinese name (`电信`). Lines
-    /// files treat both as the same line.
+    /// The record sets on exactly this ISP line, whether they are stored under its code (`CT`) or its Chinese name
+    /// (`电信`). Both spellings mean the same line.
     fn on(&self, line: &LineCode) -> Vec<ServedSet<'_>> {
         let on = |code| Vec::from_iter(self.sets().filter(|set| set.line == code));
         let own = on(packed_line(line));
@@ -114,10 +114,10 @@ impl Node {
         named.map_or(own, |code| on(Some(code)))
     }
 
-    /// The sets that a client on `line` sees.
+    /// The record sets that a client on the ISP line `line` sees.
     ///
-    /// For each type, the client gets the sets of the nearest line that has any. But no client sees a CNAME beside
-    /// other records: if lines conflict, the nearer one wins.
+    /// For each record type, a client gets the sets of the most specific ISP line that contains the client and has any.
+    /// But no client sees a CNAME beside other records: if lines conflict, the more specific one wins.
     fn seen(&self, line: &LineCode) -> Vec<ServedSet<'_>> {
         if !self.differs_by_line() {
             return self.sets().collect();
@@ -135,7 +135,7 @@ impl Node {
         seen
     }
 
-    /// The types that a client on `line` sees, in order.
+    /// The record types that a client on the ISP line `line` sees, in order.
     pub(crate) fn types(&self, line: &LineCode) -> Vec<RecordType> {
         let mut types =
             Vec::from_iter(self.seen(line).iter().map(|set| RecordType::from(set.code)));

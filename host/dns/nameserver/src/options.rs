@@ -22,7 +22,7 @@ pub struct Options {
     /// as `CT 203.0.113.0/24`. It is read again whenever it changes. Without a file every client is
     /// on the line `default`.
     pub lines: Option<PathBuf>,
-    /// By line code: files that list only the networks of that line, as public lists do.
+    /// By line code: files that list only the networks of that ISP line, as public lists do.
     pub line_files: BTreeMap<String, Paths>,
     /// The directory in which the last good version of each lines file is kept across restarts. The daemon sets it.
     #[serde(skip)]
@@ -106,7 +106,7 @@ impl Default for RateOptions {
 }
 
 impl Options {
-    /// All lines files, in their order of precedence.
+    /// All files that assign networks to ISP lines, in their order of precedence.
     pub(crate) fn lines_files(&self) -> Result<Vec<Source>, String> {
         let mut sources: Vec<Source> = self.lines.iter().map(|it| (it.clone(), None)).collect();
         for (code, paths) in &self.line_files {

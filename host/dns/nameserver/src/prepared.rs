@@ -1,5 +1,5 @@
-//! A cache of encoded responses, one for each name, type and line. It is cleared when the zones change or signatures
-//! are due for renewal.
+//! A cache of encoded responses, one for each name, type and ISP line. It is cleared when the zones change or
+//! signatures are due for renewal.
 //!
 //! Each cached response is built by `respond`, so the fast path cannot disagree with the general one.
 
@@ -108,7 +108,8 @@ impl Responses {
         (out.len() <= query.longest(longest)).then_some(prepared.rcode)
     }
 
-    /// Encodes the response to the normalized query in `self.key` for a client on this line, and caches it if possible.
+    /// Encodes the response to the normalized query in `self.key` for a client on this ISP line, and caches it if
+    /// possible.
     fn prepare(&mut self, reply: Reply, line: &str) -> Arc<Prepared> {
         let bytes = reply.encode();
         let rotation = Rotation::of(reply.message(), &bytes);

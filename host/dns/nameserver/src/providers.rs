@@ -15,7 +15,7 @@ use crate::options::Options;
 use crate::settings::Settings;
 use crate::transfer_keys::BindingKeys;
 
-/// The plugin name that selects the embedded DNS server in a binding.
+/// The plugin name that selects the embedded DNS server as a DNS provider.
 pub const PLUGIN: &str = "local";
 
 /// [`Providers`] that connect the plugin `local` to the embedded DNS server's zones, and pass all
@@ -32,7 +32,8 @@ impl LocalProviders {
         Self { member, next, files: FileLines::default() }
     }
 
-    /// Shares this member's lines files, so that the provider `local` lists their lines on every member.
+    /// Shares this member's files that assign networks to ISP lines, so that the provider `local` lists those lines on
+    /// every member.
     #[must_use]
     pub fn with_lines_files(self, options: &Options) -> Self {
         Self {
@@ -41,7 +42,8 @@ impl LocalProviders {
         }
     }
 
-    /// Makes the provider `local` list the lines of the imported data too. Call it after [`Self::with_lines_files`].
+    /// Makes the provider `local` list the ISP lines of the group's imported table of networks too. Call it after
+    /// [`Self::with_lines_files`].
     #[must_use]
     pub fn with_imported_lines(mut self, imported: watch::Receiver<Arc<LineTable>>) -> Self {
         self.files.imported = Some(imported);

@@ -74,7 +74,7 @@ pub(crate) struct Reply {
     /// The name under which rate limiting counts this answer: the requested name, or else the wildcard, delegation or
     /// zone that answers for many names alike.
     pub(crate) subject: LowerName,
-    /// Whether clients on other lines may get another answer.
+    /// Whether clients on other ISP lines may get another answer.
     pub(crate) differs_by_line: bool,
     /// Whether the answer was picked at random, so that the next client may get another.
     pub(crate) is_random: bool,

@@ -12,7 +12,7 @@ use crate::cookie::Cookies;
 /// How often a member that has not joined a group looks for the cluster key.
 const POLL: Duration = Duration::from_millis(250);
 
-/// The current time and the secrets for cookies and signatures. They are rebuilt each second.
+/// The current time and the secrets for DNS cookies and DNSSEC signatures. They are rebuilt each second.
 #[derive(Default)]
 pub(crate) struct ServerKeys {
     /// Seconds since 1970. They wrap around, as the times in cookies and signatures do.

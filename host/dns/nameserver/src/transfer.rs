@@ -1,7 +1,8 @@
 //! Zone transfers (RFC 5936): one version of the zone, for clients that may transfer it.
 //!
-//! A transfer contains only the line `default`, because DNS has no notation for lines. So a secondary gives every
-//! client the answers of that line. An IXFR request gets the whole zone (RFC 1995 §4 allows this).
+//! A transfer contains only the records of the ISP line `default`, because DNS has no notation for lines. So a
+//! secondary gives every client the answers of that line. An IXFR request gets the whole zone (RFC 1995 §4 allows
+//! this).
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -17,8 +17,8 @@ use tokio::sync::watch;
 use crate::settings::{Settings, wrong};
 use crate::wire;
 
-/// The maximum number of TSIG keys of a binding. It is limited because a secondary that rejects a notification is tried
-/// with each key.
+/// The maximum number of TSIG keys of one `local` provider. It is limited because a secondary that rejects a
+/// notification is tried with each key.
 const MAX_KEYS: usize = 16;
 const MAX_NETWORKS: usize = 64;
 
@@ -34,7 +34,7 @@ pub(crate) struct KeySettings {
     networks: Vec<IpNet>,
 }
 
-/// The keys of one binding, each with its networks.
+/// The TSIG keys of one `local` provider, each with the networks that may use it.
 #[derive(Debug, Default)]
 pub(crate) struct BindingKeys(Vec<(Key, Vec<IpNet>)>);
 
@@ -113,12 +113,12 @@ impl KeySettings {
     }
 }
 
-/// A binding of the provider `local` that has credentials.
+/// A configured instance of the DNS provider `local` that has credentials, which hold TSIG secrets.
 pub struct KeyedBinding {
-    /// The zones that the binding serves.
+    /// The zones that are bound to this `local` provider.
     pub zones: Vec<ZoneName>,
-    /// The binding with its credentials decrypted. `None` if they cannot be decrypted; then nobody may transfer its
-    /// zones.
+    /// The provider's configuration with its credentials decrypted. `None` if they cannot be decrypted; then nobody may
+    /// transfer its zones.
     pub unsealed: Option<UnsealedBinding>,
 }
 
@@ -129,7 +129,7 @@ pub(crate) type KeysByZone = HashMap<LowerName, Arc<BindingKeys>>;
 pub struct TransferKeys(pub(crate) watch::Sender<KeysByZone>);
 
 impl TransferKeys {
-    /// Replaces all keys by those of these bindings.
+    /// Replaces all TSIG keys by those of these `local` providers.
     pub fn replace(&self, bindings: Vec<KeyedBinding>) {
         let mut by_zone = KeysByZone::new();
         for KeyedBinding { zones, unsealed } in bindings {
@@ -140,7 +140,7 @@ impl TransferKeys {
         self.0.send_replace(by_zone);
     }
 
-    /// The TSIG keys of a zone; `None` if the zone's binding has none.
+    /// The TSIG keys of a zone; `None` if the zone's provider has none.
     pub(crate) fn of(&self, zone: &LowerName) -> Option<Arc<BindingKeys>> {
         self.0.borrow().get(zone).cloned()
     }

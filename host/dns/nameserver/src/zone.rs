@@ -22,7 +22,7 @@ use crate::wire;
 pub(crate) struct Zone {
     /// The zone's SOA and NS. `None` while only its record sets have been read; the zone is not served then.
     pub(crate) apex: Option<Arc<Apex>>,
-    /// The SOA and NS according to the binding's settings alone, without the zone's own NS records.
+    /// The SOA and NS according to the provider's settings alone, without the zone's own NS records.
     configured: Option<Arc<Apex>>,
     /// The zone's DNSSEC keys, if it is signed.
     pub(crate) signed: Option<Arc<SignedZone>>,

@@ -1,5 +1,5 @@
-//! Decides which lines a site without a quorum asks to serve (claims), gets the exclusive right to serve (holds), and
-//! gives up. The crate's documentation explains the rules.
+//! Decides which DNS lines a site without a quorum asks to serve (claims), gets the exclusive right to serve (holds),
+//! and gives up. The crate's documentation explains the rules.
 
 use std::cmp::Reverse;
 
@@ -10,20 +10,20 @@ use crate::plan::{LineKey, SiteName};
 use crate::sightings::Presence;
 use crate::value::ClaimSummary;
 
-/// How far this member has got in acquiring, or giving up, the exclusive right to serve a line while there is no
+/// How far this member has got in acquiring, or giving up, the exclusive right to serve a DNS line while there is no
 /// quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnClaim {
-    /// This member's heartbeat TXT record shows that it wants the line.
+    /// This member's heartbeat TXT record shows that it wants to serve the DNS line.
     Wanting {
-        /// The time from which every read of the zone shows that this member wants the line. `None` while the TXT
-        /// record that says so may not have reached the zone.
+        /// The time from which every read of the zone shows that this member wants to serve the DNS line. `None` while
+        /// the TXT record that says so may not have reached the zone.
         shown_ms: Option<u64>,
     },
     /// This member has the exclusive right to serve the line: it has read its request back from the zone, and no other
     /// site asked for the line.
     Holding,
-    /// This member is giving up the line, and waits until its own writes have taken effect.
+    /// This member is giving up serving the DNS line, and waits until its own writes to the zone have taken effect.
     Leaving,
 }
 
@@ -32,14 +32,14 @@ pub(crate) enum OwnClaim {
 pub(crate) enum Claim {
     Want,
     Hold,
-    /// The site wants or has some line, but it is not known which, because the site numbers the lines by a different
-    /// configuration.
+    /// The other site wants or has taken some DNS line, but it is not known which: its heartbeat refers to lines by
+    /// their positions in a different configuration.
     Unreadable,
 }
 
-/// Decides between sites that want the same line; the smaller value wins. The site with the newer configuration wins,
-/// then the one that comes first in the line's order of sites, then the one whose name sorts first. All sites compute
-/// the same result.
+/// Decides between sites that want to serve the same DNS line; the smaller value wins. The site with the newer
+/// configuration wins, then the one that comes first in the line's order of sites, then the one whose name sorts first.
+/// All sites compute the same result.
 type Precedence<'a> = (Reverse<u64>, usize, &'a SiteName);
 
 impl Survivor {
@@ -57,7 +57,7 @@ impl Survivor {
         }
     }
 
-    /// After each read of the zone, decides which lines this member asks for, takes and gives up.
+    /// After each read of the zone, decides which DNS lines this member asks for, takes and gives up.
     pub(super) fn reconsider(&mut self, asked_ms: u64, now_ms: u64) {
         if self.quorum.stands() {
             return;
@@ -99,8 +99,8 @@ impl Survivor {
         able && cool && in_turn && given && self.has_reason(at, rank)
     }
 
-    /// Whether the health of the sites justifies that this member serves the line, regardless of whether other sites
-    /// want it too.
+    /// Whether the health of the sites justifies that this member serves the DNS line, regardless of whether other
+    /// sites want it too.
     fn has_reason(&self, at: usize, rank: usize) -> bool {
         let others_decide = self.group_is_seen() && !self.flaws.has(Flaw::IgnoresTheGroup);
         if others_decide || self.health(&self.me, at) != OwnVerdict::Up {
@@ -136,8 +136,8 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// Whether the site that the line's record points to is no obstacle to a takeover. If it is neither the line's
-    /// regular site nor this one, it must be dead or have given the line up.
+    /// Whether the site that a DNS line's record points to allows this member to take the line over. It does if it is
+    /// the line's regular site or this member's site, is dead, or has given the line up.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -163,7 +163,8 @@ impl Survivor {
         living == 0 || self.sightings.unchanged_for(&rule.home, self.acts_from_ms()) >= needed
     }
 
-    /// Decides the next step for a line that this member has asked for: take it, keep waiting, or withdraw the request.
+    /// Decides the next step for a DNS line that this member has asked to serve: take it, keep waiting, or withdraw the
+    /// request.
     fn pursue(&mut self, at: usize, rank: usize, read_back: bool, now_ms: u64) {
         let outranked = rank != 0 && self.is_outranked(at);
         if !self.has_reason(at, rank) || outranked {
@@ -191,8 +192,8 @@ impl Survivor {
         let home = &self.plan.lines[at].home;
         let home_asks = self.presence(home).is_live() && self.claim_of(home, at).is_some();
         let ill = self.health(&self.me, at) == OwnVerdict::Down;
-        // Give the line up if a higher-ranked site has taken it too. That can happen only if the protocol's assumptions
-        // were violated.
+        // Give the DNS line up if a higher-ranked site has taken it too. That can happen only if the protocol's
+        // assumptions were violated.
         let mine = self.precedence(at, &self.me);
         let beaten = self
             .rivals(at)
@@ -200,7 +201,7 @@ impl Survivor {
         home_asks || ill || beaten
     }
 
-    /// Whether this member must leave the line to another site, which has already taken it, or wants it and ranks
+    /// Whether this member must leave the DNS line to another site, which has already taken it, or wants it and ranks
     /// higher.
     fn is_outranked(&self, at: usize) -> bool {
         let mine = self.precedence(at, &self.me);
@@ -208,8 +209,9 @@ impl Survivor {
             .any(|(site, claim)| claim == Claim::Hold || self.precedence(at, site) < mine)
     }
 
-    /// Whether another site wants or has the line, or might. A site whose heartbeat has not changed since this member
-    /// began to watch might, because an old heartbeat could have overwritten a newer one that asks for the line.
+    /// Whether another site wants or has taken the DNS line, or might. A site whose heartbeat has not changed since
+    /// this member began to watch might, because an old heartbeat could have overwritten a newer one that asks for the
+    /// line.
     fn is_contested(&self, at: usize) -> bool {
         let rule = &self.plan.lines[at];
         let mut able = self.others().filter(|site| rule.rank(site).is_some());
@@ -223,7 +225,7 @@ impl Survivor {
         self.rivals(at).filter(move |_| !blind)
     }
 
-    /// The other live sites that want or have taken a line, each with which of the two it is.
+    /// The other live sites that want or have taken a DNS line, each with which of the two it is.
     pub(super) fn rivals(&self, at: usize) -> impl Iterator<Item = (&SiteName, Claim)> {
         let living = self.others().filter(|site| self.presence(site).is_live());
         living.filter_map(move |site| Some((site, self.claim_of(site, at)?)))
@@ -259,7 +261,7 @@ impl Survivor {
         living.any(|site| self.sightings.value(site).is_some_and(|it| it.summary.group))
     }
 
-    /// The lines that this member has won the right to serve, but whose records still point to another site.
+    /// The DNS lines that this member has won the right to serve, but whose records still point to another site.
     pub(super) fn lines_elsewhere(&self) -> impl Iterator<Item = (LineKey, SiteName)> {
         let held = self.claims.iter();
         let held = held.filter(|(_, claim)| **claim == OwnClaim::Holding);
@@ -297,8 +299,8 @@ impl Survivor {
         }
     }
 
-    /// Gives up all lines if this member's lease has expired, because it has not renewed its heartbeat or read the zone
-    /// in time.
+    /// Gives up all DNS lines that it serves without a quorum if this member's lease has expired, because it has not
+    /// renewed its heartbeat or read the zone in time.
     pub(super) fn lapse(&mut self, now_ms: u64) {
         let counts = |claim: &OwnClaim| !matches!(claim, OwnClaim::Wanting { .. });
         let since = self.own_value.acknowledged_ms().is_some();
@@ -316,7 +318,7 @@ impl Survivor {
         }
     }
 
-    /// Releases the lines that this member is leaving, once none of its writes can still take effect.
+    /// Releases the DNS lines that this member is giving up, once none of its writes to the zone can still take effect.
     pub(super) fn let_go(&mut self, now_ms: u64) {
         if self.quorum.stands() {
             self.give_all_up();
@@ -335,7 +337,7 @@ impl Survivor {
         }
     }
 
-    /// Withdraws this member's requests to serve lines, and begins to give up the lines that it has taken.
+    /// Withdraws this member's requests to serve DNS lines, and begins to give up the lines that it has taken.
     pub(super) fn give_all_up(&mut self) {
         let wanted: Vec<usize> = self
             .claims

@@ -46,8 +46,8 @@
 //! clock, between its own reads.
 //!
 //! The sequence numbers of heartbeats are Lamport clocks: each is higher than all that its writer has read from anyone.
-//! At its start, a member continues from the highest number in its state file, in the group's history (the plan's
-//! `floor`) or in the zone. So it recovers its number even if its disk is lost.
+//! At its start, a member continues from the highest number in its state file, in the group's history of failovers
+//! without a quorum or in the zone. So it recovers its number even if its disk is lost.
 //!
 //! # Why two sites never hold one line
 //!
@@ -56,14 +56,14 @@
 //! change; (c) every clock's rate is within a fifth of true time; (d) the signing key is secret, and nobody keeps
 //! deleting heartbeats faster than they are renewed; (e) one member writes per site.
 //!
-//! *A site's claim on a line stays in its heartbeat record until the site withdraws it.* A member has one write in
-//! flight at a time, and sends the next only when the last can no longer take effect. So an older heartbeat never
-//! replaces a newer one. After a start, a member first waits until its earlier writes can no longer take effect (one
-//! `flight`), and then reads.
+//! *A site's request to serve a DNS line stays in its heartbeat record until the site withdraws it.* A member has one
+//! write in flight at a time, and sends the next only when the last can no longer take effect. So an older heartbeat
+//! never replaces a newer one. After a start, a member first waits until its earlier writes can no longer take effect
+//! (one `flight`), and then reads.
 //!
-//! *Two sites claim one line.* Each writes its claim to the zone, and reads the zone back before it takes the line. The
-//! site whose claim arrived last must see both claims in that read. So it does not take the line, unless it considers
-//! the other site dead.
+//! *Two sites ask to serve one DNS line.* Each writes that claim to the zone, and reads the zone back before it takes
+//! the line. The site whose claim arrived last must see both claims in that read. So it does not take the line, unless
+//! it considers the other site dead.
 //!
 //! *A site is never declared dead while it still acts.* Site X declares site Y dead after it has seen Y's heartbeat
 //! unchanged for 3 heartbeat intervals of its own clock, up to the request of its last read. That is at least 5/2

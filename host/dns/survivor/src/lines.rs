@@ -1,4 +1,4 @@
-//! A set of lines, encoded as one bit for each line in the zone's sorted list of lines.
+//! A set of DNS lines, encoded as one bit for each line in the zone's sorted list of lines.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -25,7 +25,7 @@ impl Lines {
         self.0.is_empty()
     }
 
-    /// All of the first `count` lines.
+    /// The set of the first `count` DNS lines in the zone's sorted list of lines.
     pub(crate) fn all(count: usize) -> Self {
         (0..count).collect()
     }

@@ -21,8 +21,8 @@ use crate::sightings::{Sightings, latest};
 #[derive(Debug)]
 pub struct Survivor {
     pub(super) plan: Arc<ProtocolPlan>,
-    /// A newer configuration of sites and lines from the group. It replaces `plan` as soon as there is a quorum and
-    /// this member neither wants nor has a line of its own accord.
+    /// A newer configuration of sites and DNS lines from the group. It replaces `plan` as soon as there is a quorum and
+    /// this member has no takeover of its own, whether requested or completed.
     pub(super) next_plan: Option<Arc<ProtocolPlan>>,
     /// A fingerprint of the configured lines. Heartbeats carry it, so that a site notices when another numbers the
     /// lines differently.
@@ -41,9 +41,9 @@ pub struct Survivor {
     /// zone.
     pub(super) clock: u64,
     pub(super) claims: BTreeMap<usize, OwnClaim>,
-    /// For each line that this member gave up, the time until which it must not ask for the line again.
+    /// For each DNS line that this member gave up, the time until which it must not ask to serve that line again.
     pub(super) cooling: BTreeMap<usize, u64>,
-    /// Where the lines' records pointed at the last read.
+    /// The site that each DNS line's record pointed to at the last read of the zone.
     pub(super) owners: BTreeMap<LineKey, RecordOwner>,
     pub(super) reading: Option<Call>,
     pub(super) read_ms: Option<u64>,
@@ -63,10 +63,11 @@ pub struct Survivor {
     pub(super) withdraw_ms: u64,
     /// When a heartbeat TXT record from another writer under this site's name was last seen.
     pub(super) twin_ms: Option<u64>,
-    /// The lines whose records this member tried to point to its site with an unknown result, each with the site that
-    /// it pointed to before.
+    /// The DNS lines whose records this member tried to point to its site with an unknown result, each with the site
+    /// that it pointed to before.
     pub(super) unsure: BTreeMap<LineKey, SiteName>,
-    /// Whether all voters are back and nothing is left to do, so the zone need not be read.
+    /// Whether all voters are back and failover without a quorum has nothing left to clean up, so the zone need not be
+    /// read.
     pub(super) rested: bool,
     pub(super) actions: Vec<SurvivorAction>,
     /// Whether this member has sent the group what it did without a quorum, and is waiting for the confirmation that
@@ -85,14 +86,14 @@ pub struct Survivor {
 pub struct SurvivorStatus {
     /// Whether this member keeps a heartbeat TXT record in the zone.
     pub shows_itself: bool,
-    /// The other sites that count as alive.
+    /// The other sites that count as alive, judging by their heartbeat TXT records.
     pub live: Vec<SiteName>,
     /// The lines that this member has won the exclusive right to serve while there is no quorum.
     pub held: Vec<LineKey>,
-    /// The lines that this member has asked to serve, but has not won yet.
+    /// The DNS lines that this member has asked to serve, but has not won yet.
     pub wanted: Vec<LineKey>,
-    /// Whether another writer uses this site's name: two members are configured as the same site. Neither
-    /// takes a line.
+    /// Whether another writer uses this site's name: two members are configured as the same site. Neither takes a DNS
+    /// line over.
     pub twin: bool,
 }
 
@@ -185,8 +186,8 @@ impl Survivor {
         orders
     }
 
-    /// Whether this member has the exclusive right to serve a line now: it has won the line, and no other site can have
-    /// considered it dead since.
+    /// Whether this member has the exclusive right to serve a DNS line now: it has won the line, and no other site can
+    /// have considered it dead since.
     pub fn holds(&self, line: &LineKey, now_ms: u64) -> bool {
         let at = self.plan.position(line);
         at.is_some_and(|at| self.counts_on(at, now_ms))
@@ -196,9 +197,9 @@ impl Survivor {
         self.claims.get(&at) == Some(&OwnClaim::Holding) && self.lease_runs(now_ms)
     }
 
-    /// Whether this member has no objection to the leader moving the line. That requires that it has a quorum, neither
-    /// wants nor has the line of its own accord, has no write in flight that concerns lines, and has told the group
-    /// which lines it moved.
+    /// Whether this member has no objection to the leader moving a DNS line to another site. That requires that it has
+    /// a quorum, has no takeover of that line requested or in force, has no write in flight that concerns lines, and
+    /// has told the group which lines it moved without a quorum.
     pub fn is_free(&self, line: &LineKey, now_ms: u64) -> bool {
         let claimed = self.plan.position(line).is_some_and(|at| self.claims.contains_key(&at));
         let former_life_is_over = now_ms >= self.started_ms + self.plan.timing.flight;
@@ -214,7 +215,7 @@ impl Survivor {
         moved && now_ms < self.quorum_ms + self.plan.timing.patience()
     }
 
-    /// Whether the leader may write this line's records; it asks right before each write. True if there has been a
+    /// Whether the leader may write this DNS line's records; it asks right before each write. True if there has been a
     /// quorum for a while, and no site that is cut off from the group wants or has taken the line.
     pub fn group_may_move(&self, line: &LineKey, now_ms: u64) -> bool {
         if !self.quorum.stands() {

@@ -107,7 +107,7 @@ impl Survivor {
     }
 
     /// The latest time at which a change of records may be sent, so that it takes effect before another site can take
-    /// the line over.
+    /// the DNS line over.
     fn may_send_until(&self, now_ms: u64) -> u64 {
         let times = &self.plan.timing;
         let soon = now_ms + times.send_window;

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::{LineKey, SiteName};
 
-/// Identifies a call, so that its answer can be matched. Never used twice while a machine runs.
+/// Identifies a call to the DNS provider, so that its answer can be matched. Never used twice while the state machine
+/// runs.
 pub type CallId = u64;
 
 /// Whether the group has a quorum.
@@ -53,7 +54,7 @@ pub enum OwnVerdict {
 /// [`OwnVerdict`] by site, service and family. Missing entries are unknown.
 pub type Verdicts = BTreeMap<(SiteName, Arc<str>, Family), OwnVerdict>;
 
-/// Where a line's record points.
+/// Where a DNS line's address record points.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RecordOwner {
@@ -69,7 +70,7 @@ pub struct ZoneReading {
     /// All TXT values under each site's name ([`ProtocolPlan::value_name`](crate::ProtocolPlan::value_name)), as plain
     /// text without quotes. Sites that have none may be left out.
     pub values: BTreeMap<SiteName, Vec<String>>,
-    /// Where each line's record points.
+    /// The site that each DNS line's address record points to.
     pub owners: BTreeMap<LineKey, RecordOwner>,
     /// The provider's time, in seconds since 1970. It is only shown to people.
     pub provider_time: Option<u64>,
@@ -99,7 +100,8 @@ pub enum Input {
     Read(CallId, Option<ZoneReading>),
     /// The answer to [`Order::Publish`], [`Order::Withdraw`] or [`Order::Point`].
     Answered(CallId, CallResult),
-    /// The answer to [`Order::HandBack`]: these actions are in the group's history.
+    /// The answer to [`Order::HandBack`]: the group has stored these actions, which the member took without a quorum,
+    /// in its history.
     Merged(Vec<SurvivorAction>),
 }
 
@@ -123,7 +125,7 @@ pub enum Order {
         name: DomainName,
         /// The text of the site's heartbeat, without quotes.
         text: String,
-        /// The call must not be sent after this time.
+        /// The call to the DNS provider must not be sent after this time.
         not_after_ms: u64,
     },
     /// Remove all TXT values under this name.
@@ -132,25 +134,26 @@ pub enum Order {
         id: CallId,
         /// The name of the TXT record. It is always that of this member's own site.
         name: DomainName,
-        /// The call must not be sent after this time.
+        /// The call to the DNS provider must not be sent after this time.
         not_after_ms: u64,
     },
-    /// Point the records of these lines to this member's own site, in place.
+    /// Point the records of these DNS lines to this member's own site, in place.
     ///
-    /// Right before it sends, the caller checks that `not_after_ms` is not over, that there is still no
-    /// quorum, and that each record still points to the given site. The last check uses the provider's own
-    /// compare-and-set where it has one: that is what `Change::before` is for. A line that fails the check is
-    /// left out. If no line is left, the answer is [`CallResult::NotDone`].
+    /// Right before it sends a change of DNS records, the state machine's caller checks that `not_after_ms` is not
+    /// over, that there is still no quorum, and that each record still points to the given site. The last check uses
+    /// the provider's own compare-and-set where it has one: that is what `Change::before` is for. A line that fails the
+    /// check is left out. If no line is left, the answer is [`CallResult::NotDone`].
     Point {
         /// The id to pass back with the result of the call.
         id: CallId,
-        /// The lines, each with the site that its record points to now.
+        /// The DNS lines to point to this member's site, each with the site that its record points to now.
         lines: BTreeMap<LineKey, SiteName>,
-        /// The call must not be sent after this time, because another site may then have taken the lines over.
+        /// The call to the DNS provider must not be sent after this time, because another site may then have taken the
+        /// DNS lines over.
         not_after_ms: u64,
     },
-    /// There is a quorum again, and none of this member's writes is in flight: merge these actions into the
-    /// group's history, then send [`Input::Merged`].
+    /// There is a quorum again, and none of this member's writes is in flight: merge these actions, which it took
+    /// without a quorum, into the group's history, then send [`Input::Merged`].
     HandBack(Vec<SurvivorAction>),
 }
 
@@ -162,7 +165,7 @@ pub struct Memory {
     pub seq: u64,
     /// The last sequence number seen from each other site. A heartbeat TXT record that is not above it is a replay.
     pub seen: BTreeMap<SiteName, u64>,
-    /// The actions that are not yet in the group's history.
+    /// The actions that this member took without a quorum, and that the group has not stored in its history yet.
     #[serde(rename = "deeds")]
     pub actions: Vec<SurvivorAction>,
 }
@@ -190,26 +193,27 @@ impl SurvivorAction {
     }
 }
 
-/// The kind of a [`SurvivorAction`].
+/// The kind of a [`SurvivorAction`]: what a member did to a DNS line while there was no quorum.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SurvivorActionKind {
-    /// The site announced in the zone that it wants to serve the line.
+    /// The site announced in the zone that it wants to serve the DNS line.
     Claimed,
-    /// The site withdrew its request to serve the line, because a higher-ranked site wanted it or the reason for a
+    /// The site withdrew its request to serve the DNS line, because a higher-ranked site wanted it or the reason for a
     /// takeover was gone.
     Withdrew,
     /// The site won the exclusive right to serve the line: it read its request back from the zone, and no other site
     /// had asked for the line.
     Held,
-    /// The site pointed the line's record to itself.
+    /// The site pointed the DNS line's record to itself.
     Pointed {
         /// The site that the record pointed to before.
         from: SiteName,
     },
-    /// The site gave the line up: to the line's regular site, to the group, or because its own service is down.
+    /// The site gave up serving the DNS line: to the line's regular site, to the group, or because its own service is
+    /// down.
     Released,
-    /// The site could not renew its heartbeat TXT record in time, and gave up the line.
+    /// The site could not renew its heartbeat TXT record in time, and gave up serving the DNS line.
     Lapsed,
 }
 

@@ -9,7 +9,7 @@ use crate::value::{ClaimSummary, Value};
 /// renew their heartbeats regularly never differ by so much.
 const FAR_BEHIND: u64 = 4;
 
-/// A call that has not been answered.
+/// A call to the DNS provider that has not been answered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Call {
     pub(crate) id: CallId,
@@ -17,7 +17,8 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// The time from which the call can no longer take effect, assuming that its answer arrives at `now_ms` or never.
+    /// The time from which the call to the DNS provider can no longer take effect, assuming that its answer arrives at
+    /// `now_ms` or never.
     pub(crate) fn quiet_ms(&self, times: &Times, now_ms: u64) -> u64 {
         let sent_ms = now_ms.min(self.ordered_ms + times.send_window);
         sent_ms + times.flight
@@ -34,16 +35,16 @@ struct Written {
     seq: u64,
     ordered_ms: u64,
     summary: ClaimSummary,
-    /// When the value was first known to be in the zone.
+    /// When this heartbeat TXT record was first known to be in the zone.
     stands_ms: Option<u64>,
 }
 
 /// The state of this member's own heartbeat TXT record: its sequence number, the write in flight, and the lease.
 #[derive(Debug, Default)]
 pub(crate) struct OwnValue {
-    /// The highest sequence number that this member has used or seen.
+    /// The highest heartbeat sequence number that this member has used or seen.
     pub(crate) seq: u64,
-    /// The first sequence number that this member has used since it started.
+    /// The first heartbeat sequence number that this member has used since it started.
     pub(crate) first_seq: Option<u64>,
     call: Option<Call>,
     quiet_ms: u64,
@@ -63,7 +64,7 @@ impl OwnValue {
         Self { seq, ..Self::default() }
     }
 
-    /// Whether no earlier write can still take effect.
+    /// Whether no earlier write of this member's heartbeat TXT record can still take effect.
     pub(crate) fn is_quiet(&self, now_ms: u64) -> bool {
         self.call.is_none() && now_ms >= self.quiet_ms
     }
@@ -98,7 +99,7 @@ impl OwnValue {
         self.again = false;
     }
 
-    /// Handles the result of a call, if `id` is that of the write in flight.
+    /// Handles the result of a call to the DNS provider, if `id` is that of the heartbeat write in flight.
     pub(crate) fn answered(&mut self, times: &Times, now_ms: u64, id: CallId, answer: CallResult) {
         let Some(call) = self.call.take_if(|call| call.id == id) else {
             return;
@@ -118,7 +119,7 @@ impl OwnValue {
         }
     }
 
-    /// Stops waiting for an answer that would come too late to matter.
+    /// Stops waiting for the DNS provider's answer to a heartbeat write, once it would come too late to matter.
     pub(crate) fn expire(&mut self, times: &Times, now_ms: u64) {
         if let Some(call) = self.call.take_if(|call| call.is_over(times, now_ms)) {
             self.wait_until(call.quiet_ms(times, call.ordered_ms + times.send_window));

@@ -61,7 +61,7 @@ impl fmt::Display for SiteName {
     }
 }
 
-/// One record set of a service: its addresses of one family on one line. This is what moves between sites.
+/// One record set of a service: its addresses of one family on one ISP line. This is what moves between sites.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LineKey {
     /// The service's name.
@@ -77,25 +77,26 @@ impl fmt::Display for LineKey {
     }
 }
 
-/// Which sites serve a line.
+/// Which sites serve a DNS line: its regular site, and those that take it over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineRule {
-    /// The line.
+    /// The DNS line that the rule is for: a service's record set of one address family on one ISP line.
     pub key: LineKey,
-    /// The site that serves the line as long as all sites are healthy.
+    /// The site that serves the DNS line as long as all sites are healthy.
     pub home: SiteName,
-    /// The sites that take the line over when its home site is gone, in order. The home site is not among them.
+    /// The sites that take the DNS line over when its regular site is gone, in order. The regular site is not among
+    /// them.
     pub takers: Vec<SiteName>,
 }
 
 impl LineRule {
-    /// All sites of the line: the home site first, then the sites that can take over.
+    /// All sites that may serve the DNS line: its regular site first, then the sites that can take over.
     pub fn sites(&self) -> impl Iterator<Item = &SiteName> {
         std::iter::once(&self.home).chain(&self.takers)
     }
 
-    /// A site's rank for this line: 0 for the home site, then the takers in order. `None` for a site that never serves
-    /// the line.
+    /// A site's rank for this DNS line: 0 for its regular site, then the sites that can take over, in order. `None` for
+    /// a site that never serves the line.
     pub(crate) fn rank(&self, site: &SiteName) -> Option<usize> {
         if *site == self.home {
             return Some(0);
@@ -105,12 +106,13 @@ impl LineRule {
     }
 }
 
-/// The durations that the protocol relies on. They are the same for all sites of a zone.
+/// The durations that the protocol for DNS failover without a quorum relies on. They are the same for all sites of a
+/// zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// How often a site renews its heartbeat TXT record in the zone.
     pub interval: Duration,
-    /// How long the group must have had no quorum before any line is taken over.
+    /// How long the group must have had no quorum before any DNS line is taken over.
     pub quorum_delay: Duration,
     /// How long after a change the provider may still return the old state ([`portolan_dns::Caps::settle`]).
     pub settle: Duration,
@@ -119,7 +121,7 @@ pub struct Timing {
     pub flight: Duration,
 }
 
-/// Why a plan is invalid.
+/// Why a configuration for DNS failover without a quorum is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum PlanError {
     /// The heartbeat interval is too short for the time that a provider call may take to take effect or to become
@@ -139,7 +141,7 @@ pub enum PlanError {
         /// The shortest interval that works.
         needed: Duration,
     },
-    /// There are two rules for one line, or a rule has a site twice.
+    /// There are two failover rules for one DNS line, or a rule names a site twice.
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
     #[message("survivor-mode-listed-twice")]
     Twice { zone: ZoneName, line: LineKey, site: SiteName },
@@ -153,7 +155,7 @@ pub enum PlanError {
         zone: ZoneName,
         /// The site whose heartbeat TXT record would be too long.
         site: SiteName,
-        /// The number of lines.
+        /// The number of DNS lines that the heartbeat TXT record would have to cover.
         lines: usize,
     },
     /// `_portolan.<site>.<zone>` is not a valid name.
@@ -166,7 +168,7 @@ pub enum PlanError {
 #[derive(Debug, Clone)]
 pub struct ProtocolPlan {
     pub zone: ZoneName,
-    /// The revision of the configuration that this plan was made from.
+    /// The revision of the configuration that these rules for failover without a quorum were made from.
     pub revision: u64,
     /// The highest sequence number ([`crate::SurvivorAction::seq`]) among the actions that sites took without a quorum
     /// and that the group's history already includes. Later actions get higher numbers.
@@ -237,7 +239,7 @@ impl ProtocolPlan {
         self.sites.iter()
     }
 
-    /// The lines whose records must be read from the zone.
+    /// The DNS lines whose records must be read from the zone.
     pub fn lines(&self) -> impl Iterator<Item = &LineRule> {
         self.lines.iter()
     }
@@ -246,7 +248,8 @@ impl ProtocolPlan {
         self.lines.binary_search_by(|rule| rule.key.cmp(line)).ok()
     }
 
-    /// A text that differs between two configurations if they number the lines differently.
+    /// A text that differs between two failover configurations if their DNS lines, or the sites of those lines, differ.
+    /// Heartbeats refer to lines by their positions in the configuration.
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for rule in &self.lines {

@@ -47,7 +47,7 @@ struct Sighting {
 #[derive(Debug, Default)]
 pub(crate) struct Sightings {
     sites: BTreeMap<SiteName, Sighting>,
-    /// Since when the zone has been watched without a gap.
+    /// Since when this member has been reading the heartbeats in the zone without a gap.
     since_ms: Option<u64>,
     /// When the last successful read of the zone was requested. `answered_ms` is when it was answered.
     pub(crate) asked_ms: Option<u64>,
@@ -64,7 +64,7 @@ impl Sightings {
         Self { sites: sites.collect(), ..Self::default() }
     }
 
-    /// The last accepted sequence number of each site.
+    /// The last accepted heartbeat sequence number of each site.
     pub(crate) fn seen(&self) -> BTreeMap<SiteName, u64> {
         let seen = self.sites.iter().filter(|(_, it)| it.seen_seq > 0);
         seen.map(|(site, it)| (site.clone(), it.seen_seq)).collect()
@@ -79,7 +79,7 @@ impl Sightings {
         self.since_ms.is_some()
     }
 
-    /// Restarts the period of continuous watching if the last read was more than `longest_ms` ago.
+    /// Restarts the timers that declare other sites dead if the last read of the zone was more than `longest_ms` ago.
     pub(crate) fn interrupt_after_gap(&mut self, longest_ms: u64, now_ms: u64) {
         if now_ms > self.answered_ms + longest_ms {
             self.interrupt();
@@ -174,12 +174,12 @@ impl Sightings {
         self.sites.get(site)?.value.as_ref()
     }
 
-    /// The last accepted sequence number of a site, or 0.
+    /// The last accepted heartbeat sequence number of a site, or 0.
     pub(crate) fn seq(&self, site: &SiteName) -> u64 {
         self.sites.get(site).map_or(0, |it| it.seen_seq)
     }
 
-    /// The highest sequence number accepted from any site.
+    /// The highest heartbeat sequence number accepted from any site.
     pub(crate) fn highest(&self) -> u64 {
         let all = self.sites.values().map(|it| it.seen_seq);
         all.max().unwrap_or(0)

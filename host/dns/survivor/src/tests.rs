@@ -90,7 +90,7 @@ fn partition_that_heals_at_any_moment_leaves_one_owner_and_history() {
     }
 }
 
-/// How many line moves by a site are in the group's history.
+/// How many moves of DNS lines that a site made without a quorum are in the group's stored history.
 fn moves_reported(simulator: &Simulator, at: usize) -> usize {
     let moves = simulator.history.iter().filter(|action| action.is_move());
     moves.filter(|action| action.site == simulator.setup.sites[at]).count()
@@ -106,7 +106,8 @@ fn pass_until(simulator: &mut Simulator, holds: impl Fn(&Simulator) -> bool) {
     }
 }
 
-/// Brings the simulation to the state in which one site has just taken the other's line, and the partition has healed.
+/// Brings the simulation to the state in which one site has just taken the other's DNS line, and the partition has
+/// healed.
 fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
     cut(&mut simulator);
     simulator.kill(BJ);
@@ -121,7 +122,8 @@ fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
 fn a_line_is_not_free_before_the_group_knows_that_it_was_moved() {
     for seed in 0..200 {
         let mut simulator = two(seed);
-        // With a bad link, the answer to the move may be lost, so that only a later read shows its result.
+        // With a bad link, the DNS provider's answer to the record change may be lost, so that only a later read shows
+        // its result.
         if seed % 2 == 0 {
             simulator.sites[SH].link = Link::Bad;
         }

@@ -39,7 +39,8 @@ pub(crate) struct Value {
     pub(crate) tag: u32,
     pub(crate) at: Option<u64>,
     pub(crate) plan: u32,
-    /// The last sequence number that the writer had read from each site, in the order of the sites' names.
+    /// The last heartbeat sequence number that the writer of this heartbeat had read from each site, in the order of
+    /// the sites' names.
     pub(crate) saw: Vec<u64>,
     pub(crate) summary: ClaimSummary,
 }
@@ -89,8 +90,8 @@ impl Value {
         text
     }
 
-    /// Decodes what [`Value::write`] wrote for this site. Rejects values of another site or zone, altered
-    /// ones, and those signed with another key.
+    /// Decodes the heartbeat TXT record that [`Value::write`] wrote for this site. Rejects heartbeats of another site
+    /// or zone, altered ones, and those signed with another key.
     pub(crate) fn read(
         key: &ClusterKey,
         plan: &ProtocolPlan,
@@ -169,7 +170,7 @@ pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
     let all = Lines::all(lines);
     let longest = Value {
         revision: u64::MAX,
-        // This sequence number is enough for ten values per second over 300 years.
+        // This sequence number is enough for ten heartbeats per second over 300 years.
         seq: 99_999_999_999,
         tag: u32::MAX,
         at: Some(99_999_999_999),

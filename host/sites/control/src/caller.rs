@@ -20,7 +20,8 @@ use crate::progress::millis;
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Calls hooks, at the addresses that this member's configuration allows.
+/// Sends the HTTP requests of hooks, which are steps that operators add to site moves. It connects only to addresses
+/// that this member's configuration allows.
 pub struct HookCaller {
     /// The HTTP client setup. It is made at the first call, because most groups have no hook, unless a CA file has to
     /// be checked at start.
@@ -34,7 +35,7 @@ pub(crate) struct Attempt {
     pub(crate) key: String,
     /// The JSON body that is sent unless the hook defines its own.
     pub(crate) description: Value,
-    /// The fencing token: the store revision at which the start of the step was recorded.
+    /// The fencing token: the store revision at which the start of the hook's step in a site's move plan was recorded.
     pub(crate) fence: Revision,
     pub(crate) timeout: Duration,
     pub(crate) credential: Option<Credential>,
@@ -54,7 +55,7 @@ impl HookCaller {
         Ok(Self { outbound, networks: private_networks })
     }
 
-    /// The addresses that a call may connect to. Fails if the call's URL names an address outside them.
+    /// The addresses that a hook's HTTP call may connect to. Fails if the call's URL names an address outside them.
     fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
         let reach =
             Reach { family: None, private: call.allow_private, networks: self.networks.clone() };
@@ -64,7 +65,7 @@ impl HookCaller {
         Ok(reach)
     }
 
-    /// Why this member would not connect to the server of a call.
+    /// Why this member would not connect to the server of a hook's HTTP call.
     pub(crate) async fn obstacle(&self, call: &HookCall) -> Option<Message> {
         match self.reach(call) {
             Ok(reach) => reach.obstacle(&call.url().ok()?).await,
@@ -72,7 +73,8 @@ impl HookCaller {
         }
     }
 
-    /// Tests the TCP connection to the server of a call. It sends nothing, because any request may have side effects.
+    /// Tests the TCP connection to the server of a hook's HTTP call. It sends nothing, because any request may have
+    /// side effects.
     pub(crate) async fn connect(&self, call: &HookCall) -> Result<(), SitesError> {
         let (reach, url) = (self.reach(call)?, call.url()?);
         let (host, port) =

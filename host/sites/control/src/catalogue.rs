@@ -1,4 +1,5 @@
-//! What operators define: hooks, their credentials, windows and resources.
+//! What operators define for moving sites: hooks, their credentials, maintenance windows, and site resources such as
+//! databases.
 
 mod check_credentials;
 mod credentials;
@@ -31,8 +32,8 @@ use crate::store::{SPACE, SiteStore};
 pub const SEALED: [SealedDocuments; 2] =
     [SealedDocuments::of::<SealedCredential>(), SealedDocuments::of::<SealedResource>()];
 
-/// The most documents of one kind, such as hooks. A plan holds a copy of its hooks, and has to fit into one value of
-/// the store.
+/// The most documents of one kind, such as hooks. A site's move plan holds a copy of its hooks, and has to fit into one
+/// value of the store.
 const MAX_OF_A_KIND: usize = 100;
 
 /// A kind of document that operators create and address by name.
@@ -46,7 +47,8 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     }
 }
 
-/// Sets the resources and hooks of a backup to watch-only in the new group, if `mode` asks for that.
+/// When a backup is restored with `mode` set to watch-only, makes its site resources and hooks watch-only, so that the
+/// new group neither moves nor calls them.
 pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     if mode == Mode::Watch {
         restoration.update(SPACE, SealedResource::KEYS, |it: &mut SealedResource| {
@@ -56,7 +58,8 @@ pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     }
 }
 
-/// The mode to store after a request. `manage` is stored as `None`, which earlier releases can read.
+/// The mode (`manage` or `watch`) to store for a hook or a site resource after a request. `manage` is stored as `None`,
+/// which earlier releases can read.
 fn stored_mode(requested: Option<Mode>, before: Option<Mode>) -> Option<Mode> {
     requested.or(before).filter(|mode| *mode == Mode::Watch)
 }

@@ -94,8 +94,8 @@ impl Forecaster {
         Ok(scenario)
     }
 
-    /// Fails if the scenario's site does not exist. An evacuated site counts as known even if nothing is left of it, so
-    /// that it can return.
+    /// Fails if the site that a forecast is about does not exist. An evacuated site counts as known even if nothing is
+    /// left of it, so that it can return.
     pub(crate) async fn check_known(
         &self,
         scenario: &Scenario,
@@ -107,7 +107,8 @@ impl Forecaster {
         }
     }
 
-    /// Fails if no healthy site can take over. Force does not override this.
+    /// Fails if no healthy site can take over from the site that is to be evacuated. The option `force` does not
+    /// override this.
     pub(crate) async fn check_successor(&self, scenario: &Scenario) -> Result<(), SitesError> {
         if scenario.change == SiteChange::Return {
             return Ok(());
@@ -135,7 +136,7 @@ impl Forecaster {
         }
     }
 
-    /// The forecast for one scenario, made by the leader.
+    /// The leader's forecast of one site's loss, evacuation or return.
     pub(crate) async fn one(
         &self,
         scenario: &Scenario,
@@ -189,7 +190,7 @@ impl Forecaster {
         let (_, (_, election_ms)) = self.member.timing();
         let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
         let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
-        // A planned move stops no member, so only a loss is forecast with the reduced group.
+        // Only a site's loss is forecast without that site's Raft members, because a planned move stops no member.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
         let mut data = self.data.forecast(scenario, acting, &book, effort).await?;
         let (shards, assumed) =
@@ -245,7 +246,8 @@ impl Forecaster {
             forecast.unknowable.extend(part.unknowable);
         }
         let mut survivors = forecast.quorum.left.clone();
-        // For a planned move, this member also runs the forecast's tests, because the plan begins on this member.
+        // For a site's planned move, this member also runs the forecast's tests, because as the leader it carries out
+        // the first steps.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
@@ -264,8 +266,8 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // Ports must be tested from another member. If only one member would survive, the members that would be
-            // lost test its ports.
+            // A member's DNS and Sentinel ports must be tested from another member. If only one member would survive,
+            // the members that would be lost test its ports.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);
@@ -344,8 +346,8 @@ impl Forecaster {
     }
 }
 
-/// Completes a forecast, so that its lists of risks and dependencies agree: each risk is also listed as a failed
-/// dependency, and each blocking dependency as a risk.
+/// Completes the forecast of a site's loss or move, so that its lists of risks and dependencies agree: each risk is
+/// also listed as a failed dependency, and each blocking dependency as a risk.
 fn conclude(
     forecast: &mut Forecast,
     leader: MemberId,
@@ -396,8 +398,8 @@ pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView
     })
 }
 
-/// Why a plan must not go on, given its forecast. For a rollback, only risks of the kind `Unfit` count, so that the
-/// cause of a plan's failure does not also prevent its rollback.
+/// Why a site's move plan must not go on, given its forecast. For a rollback, only risks of the kind `Unfit` (the
+/// target is not fit to take over) count, so that the cause of a plan's failure does not also prevent its rollback.
 pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     let stops =
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);

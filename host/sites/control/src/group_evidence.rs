@@ -1,4 +1,4 @@
-//! What a recovery needs from the members themselves: a quorum, and the ability to call hooks.
+//! What the recovery from a site's loss needs from the members themselves: a quorum, and the ability to call hooks.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +18,9 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// The reachability tests for the hooks that a scenario would call. For a site's loss, those are the site's evacuation
-/// hooks and its loss hooks. Hooks that serve as checks are tested in every scenario except a return.
+/// The reachability tests for the operator's HTTP hooks that a site's loss or move would call. For a site's loss, those
+/// are the site's evacuation hooks and its loss hooks. Hooks that serve as checks are tested in every scenario except a
+/// return.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],
     scenario: &Scenario,

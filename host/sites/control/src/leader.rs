@@ -71,8 +71,8 @@ where
     }
 }
 
-/// Reports a turn's result to the worker, and returns how long to pause. A successful result is the time when the next
-/// turn is due, in milliseconds since 1970.
+/// Reports the result of one run of a background task to its status handle `worker`, and returns how long to pause. A
+/// successful result is the time when the next run is due, in milliseconds since 1970.
 fn pause_after(result: Result<Option<u64>, SitesError>, worker: &Worker) -> Duration {
     if !result.as_ref().is_err_and(|it| it.is_lost_race()) {
         worker.report(&result);

@@ -25,8 +25,8 @@ pub(crate) struct Listeners {
     pub(crate) dns_port: Option<SocketAddr>,
 }
 
-/// The trials for the embedded DNS servers that would survive a site's loss. `addresses` are those of the surviving
-/// members.
+/// The test queries for the embedded DNS servers that would survive a site's loss. `addresses` are those of the
+/// surviving members.
 pub(crate) fn name_servers(
     all: &BTreeMap<MemberId, Listeners>,
     addresses: &BTreeMap<MemberId, String>,
@@ -88,8 +88,8 @@ pub(crate) fn discovery(
     Some(Evidence { needs, decided: Vec::from_iter(none_left), unknowable: Vec::new() })
 }
 
-/// Downgrades a failed name server or Sentinel port to unproven if another one answers, because clients may know that
-/// one too.
+/// If a name server or a Sentinel port failed a forecast's test but another one answers, rates it as unproven instead
+/// of failed, because clients may know the other one too.
 pub(crate) fn allow_for_others(tried: &mut [Dependency]) {
     let ports = tried.iter().filter(|it| {
         it.state == Proof::Proven

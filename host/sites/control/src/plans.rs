@@ -1,4 +1,4 @@
-//! Makes plans, and applies operators' actions to them.
+//! Makes the plans that evacuate or return a site, and applies operators' actions to them.
 
 use std::collections::BTreeSet;
 
@@ -17,24 +17,24 @@ use crate::progress::{Progress, not_possible};
 use crate::store::{PLANS, SPACE, SiteStore, forecast_key, plan_key};
 
 const STEP_TIMEOUT_MS: u64 = 300_000;
-/// How many plans that were applied are kept. Proposals that were never applied are counted separately, so that they
-/// displace no report.
+/// How many site move plans that were carried out are kept. Proposals that were never applied are counted separately,
+/// so that they displace no report.
 const KEPT_RUNS: usize = 90;
 const KEPT_PROPOSALS: usize = 10;
 const LATEST: usize = 4;
 
-/// The plans of all sites.
+/// The evacuation and return plans of all sites.
 pub struct Plans {
     pub(crate) store: SiteStore,
     pub(crate) forecaster: Forecaster,
 }
 
-/// A plan that is not stored yet.
+/// A site's evacuation or return plan that is not stored yet.
 pub(crate) struct PlanDraft {
     pub(crate) progress: Progress,
     /// The revision of the sites' state that the draft is based on.
     read: Revision,
-    /// The plan that this draft undoes, if any.
+    /// The site move plan that this draft undoes, if any.
     undone: Option<Plan>,
 }
 
@@ -45,14 +45,14 @@ impl PlanDraft {
 }
 
 impl Plans {
-    /// The plans that are kept, newest first.
+    /// The site move plans that are kept, newest first.
     pub async fn list(&self) -> Result<Vec<Plan>, SitesError> {
         let all = self.store.list(PLANS, Linearizable).await?;
         Ok(all.into_iter().rev().map(|it| it.document).collect())
     }
 
-    /// The few most recently changed plans with their revisions, from this member's copy of the store. This is cheap
-    /// enough to be polled.
+    /// The few most recently changed site move plans with their revisions, from this member's copy of the store. This
+    /// is cheap enough to be polled.
     pub async fn latest(&self) -> Result<Vec<(Plan, Revision)>, SitesError> {
         let state = self.store.member.state(Stale).await?;
         let mut all = Vec::from_iter(state.range(SPACE, PLANS, ""));
@@ -61,14 +61,14 @@ impl Plans {
         latest.map(|(key, record)| Ok((decode(key, &record.value)?, record.modified))).collect()
     }
 
-    /// A plan with its forecast.
+    /// A site's evacuation or return plan, with the forecast of its effects.
     pub async fn show(&self, id: u64) -> Result<PlanView, SitesError> {
         self.store.state(Linearizable).await?;
         Ok(PlanView { plan: self.store.plan(id).await?, forecast: self.store.forecast(id).await? })
     }
 
-    /// Makes a plan and stores it, as proposed or as running. A plan in the opposite direction of the site's open plan
-    /// rolls that plan back.
+    /// Makes a plan to evacuate or return a site, and stores it as proposed or as running. If the site has an
+    /// unfinished plan in the opposite direction, the new plan rolls that one back.
     pub async fn create(
         &self,
         site: &str,
@@ -104,8 +104,8 @@ impl Plans {
         self.show(id.await?).await
     }
 
-    /// Applies an operator's action to a plan. Fails if `step` is given and is not the index of the current step. A
-    /// rollback returns the new plan that carries it out.
+    /// Applies an operator's action to a site's move plan. Fails if `step` is given and is not the index of the current
+    /// step. A rollback returns the new plan that carries it out.
     pub async fn act(
         &self,
         id: u64,
@@ -151,8 +151,8 @@ impl Plans {
         self.save(Txn::new(), draft).await
     }
 
-    /// Starts the plan that undoes the plan `id`, if `check` allows it, and returns the new plan's id. Returns `id`
-    /// itself if there is nothing to undo.
+    /// Starts the plan that undoes the site move plan `id`, if `check` allows it, and returns the new plan's id.
+    /// Returns `id` itself if there is nothing to undo.
     pub(crate) async fn roll_back(
         &self,
         id: u64,
@@ -186,7 +186,7 @@ impl Plans {
         self.save(Txn::new(), draft).await
     }
 
-    /// Drafts the plan that a request would lead to in the current state.
+    /// Drafts the evacuation or return plan that a request would lead to in the current state.
     pub(crate) async fn draft(
         &self,
         site: &str,
@@ -254,7 +254,7 @@ impl Plans {
         Ok(PlanDraft { progress: Progress::new(state, plan, now_ms()), read, undone })
     }
 
-    /// Stores a plan together with a transaction, and drops the oldest plans. Returns its id.
+    /// Stores a site's move plan together with a transaction, and drops the oldest plans. Returns its id.
     pub(crate) async fn save(&self, mut txn: Txn, draft: PlanDraft) -> Result<u64, SitesError> {
         let Progress { state, plan, .. } = &draft.progress;
         let needed = [
@@ -302,8 +302,8 @@ fn request_of(plan: &Plan) -> PlanRequest {
     }
 }
 
-/// Fails unless the plan is at the `expected` step, so that an approval that is sent twice does not count for the next
-/// step.
+/// Fails unless the site's move plan is at the `expected` step, so that an approval that is sent twice does not count
+/// for the next step.
 fn check_step(plan: &Plan, expected: Option<usize>) -> Result<(), SitesError> {
     match expected.filter(|it| Some(*it) != plan.current().map(|(index, _)| index)) {
         Some(step) => Err(SitesError::Conflict(message!(

@@ -1,7 +1,8 @@
-//! The state machine of a plan, and the rules for when a site counts as out of service. This module does no I/O.
+//! The state machine of a plan that evacuates or returns a site, and the rules for when a site counts as out of
+//! service. This module does no I/O.
 //!
-//! At most one plan is in progress, and at most one site is out of service. Each phase is recorded before its first
-//! step runs, so that the site's return undoes everything that may have happened.
+//! At most one site move plan is in progress, and at most one site is out of service. Each phase is recorded before its
+//! first step runs, so that the site's return undoes everything that may have happened.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,22 +14,23 @@ use portolan_site_model::{
 use portolan_types::{Document, MemberId, Message, message};
 use serde::{Deserialize, Serialize};
 
-/// The most differences that a report names. Further ones are only counted.
+/// The most differences between a site move's forecast and its outcome that the report names. Further ones are only
+/// counted.
 const MAX_DIFFERENCES: usize = 100;
 
-/// The state that all sites share: the newest plan, the open plan, and the evacuated site.
+/// The state that all sites share: the newest move plan, the move plan in progress, and the evacuated site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SitesState {
-    /// The id of the newest plan.
+    /// The id of the newest plan to evacuate or return a site.
     pub(crate) last_plan: u64,
-    /// The plan that has begun and not ended.
+    /// The site move plan that has begun and not ended.
     pub(crate) open_plan: Option<u64>,
     pub(crate) evacuation: Option<Evacuation>,
 }
 
 impl Document for SitesState {}
 
-/// What a step has found, whether it has succeeded or not.
+/// What a step of a site's move plan has found, whether it has succeeded or not.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) note: Option<Message>,
@@ -39,18 +41,18 @@ pub(crate) struct Findings {
     pub(crate) unproven: Vec<Message>,
 }
 
-/// How a step has ended.
+/// How a step of a site's move plan has ended.
 #[derive(Debug)]
 pub(crate) enum StepEnd {
     Done,
-    /// The step's plan was paused or rolled back.
+    /// The site move plan that the step belongs to was paused or rolled back.
     Interrupted,
     Failed(Message),
-    /// The step has failed, but its plan goes on because it is forced.
+    /// The step has failed, but the site's move goes on because the operator has forced it.
     Passed(Message),
 }
 
-/// A plan and the sites' shared state, which change together.
+/// A site's move plan and the sites' shared state, which change together.
 pub(crate) struct Progress {
     pub(crate) state: SitesState,
     pub(crate) plan: Plan,
@@ -66,7 +68,7 @@ impl Progress {
         self.plan.record(self.now_ms, text);
     }
 
-    /// Fails unless the plan could start in the current state.
+    /// Fails unless the site's move plan could start in the current state.
     pub(crate) fn admit(&self) -> Result<(), SitesError> {
         let (plan, site) = (&self.plan, &self.plan.scenario.site);
         let extends_drain = |out: &Evacuation| {
@@ -103,7 +105,7 @@ impl Progress {
         Err(SitesError::Conflict(refusal))
     }
 
-    /// Starts the plan. `undone` is the plan that it undoes, if any.
+    /// Starts the site's move plan. `undone` is the plan that it undoes, if any.
     pub(crate) fn start(
         &mut self,
         by: &Message,
@@ -121,14 +123,14 @@ impl Progress {
         Ok(())
     }
 
-    /// Ends a plan that has changed nothing, and marks it as refused.
+    /// Ends a site's move plan that has changed nothing, and marks it as refused.
     pub(crate) fn refuse(&mut self, reason: Message) {
         self.record(message!("site-refused", "refused: {reason}"));
         self.plan.reason = Some(reason);
         self.close(PlanState::Refused);
     }
 
-    /// Rolls back a plan that has nothing to undo.
+    /// Rolls back a site's move plan that has nothing to undo.
     pub(crate) fn abandon(&mut self, by: &Message) {
         take_back(&mut self.plan, by, self.now_ms);
         self.close(PlanState::RolledBack);
@@ -139,7 +141,7 @@ impl Progress {
         self.state.open_plan.take_if(|open| *open == self.plan.id);
     }
 
-    /// Begins the current step of a running plan, on the leader `member`.
+    /// Begins the current step of a running site move plan, on the leader `member`.
     pub(crate) fn begin_step(&mut self, member: MemberId) {
         let Some((index, _)) =
             self.plan.current().filter(|_| self.plan.state == PlanState::Running)
@@ -195,7 +197,8 @@ impl Progress {
         }
     }
 
-    /// Records the end of a step. The plan may have been paused or rolled back while the step ran.
+    /// Records the end of a step of a site's move plan. The plan may have been paused or rolled back while the step
+    /// ran.
     pub(crate) fn end_step(&mut self, index: usize, end: &StepEnd, findings: &Findings) {
         self.report(findings);
         if let Some((ttl, next)) = findings.ttl.zip(self.plan.steps.get_mut(index + 1)) {
@@ -240,7 +243,7 @@ impl Progress {
         self.state.open_plan == Some(self.plan.id)
     }
 
-    /// Marks a step as done or skipped, and ends the plan if that was its last step.
+    /// Marks a step of a site's move plan as done or skipped, and ends the plan if that was its last step.
     fn pass(&mut self, index: usize, state: StepState, note: Option<Message>) {
         let step = &mut self.plan.steps[index];
         (step.state, step.note, step.ended_ms) = (state, note, Some(self.now_ms));
@@ -266,8 +269,8 @@ impl Progress {
         (step.state, step.note, step.ended_ms) =
             (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
         let text = message!("site-has-failed", "{name} has failed: {reason}", name = step.name());
-        // A failed check ends the plan only if no site is out of service. Otherwise the plan stays open, so that the
-        // site is not forgotten.
+        // A failed initial check ends the site's move plan only if no site is out of service. Otherwise the plan stays
+        // open, so that the site is not forgotten.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
             return self.refuse(reason.to_owned());
         }
@@ -277,7 +280,7 @@ impl Progress {
         self.record(text);
     }
 
-    /// Fails an approval whose time is up.
+    /// Fails the step of a site's move plan that waits for a person's approval, once its time limit has passed.
     pub(crate) fn expire_approval(&mut self) {
         if let Some((index, step)) = self.plan.current()
             && self.plan.state == PlanState::AwaitingApproval
@@ -290,7 +293,8 @@ impl Progress {
         }
     }
 
-    /// Applies an operator's action that involves no other plan: pause, resume, skip, approve or reject.
+    /// Applies an operator's action on a site's move plan that involves no other plan: pause, resume, skip, approve or
+    /// reject.
     pub(crate) fn act(&mut self, action: PlanAction, by: &Message) -> Result<(), SitesError> {
         use PlanState::{AwaitingApproval, Failed, Paused, Running};
         self.expire_approval();

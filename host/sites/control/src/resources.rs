@@ -1,5 +1,5 @@
-//! Observes and moves site resources. A plugin only translates to the resource's own API, and all decisions are made
-//! here.
+//! Observes and moves site resources, such as databases. A plugin only translates to the resource's own API, and all
+//! decisions are made here.
 //!
 //! * [`Fleet`] keeps resources bound to their plugins, on each member. `handle` calls a plugin, and assigns sites to
 //!   the instances that it reports.
@@ -31,7 +31,7 @@ pub(crate) use self::handle::Handle;
 use crate::catalogue::{NamedDocument as _, SealedResource};
 use crate::store::SiteStore;
 
-/// The resources that this member has bound to their plugins.
+/// The site resources (databases and the like that move with a site) that this member has bound to their plugins.
 pub(crate) struct Fleet {
     plugins: Option<Plugins>,
     known: Mutex<HashMap<String, Known>>,
@@ -39,18 +39,19 @@ pub(crate) struct Fleet {
 
 #[derive(Default)]
 struct Known {
-    /// The resource bound to its plugin, with the plugin's digest. The binding keeps its connections and its cache
+    /// The site resource bound to its plugin, with the plugin's digest. The binding keeps its connections and its cache
     /// until the plugin or the resource changes.
     handle: Option<(String, Arc<Handle>)>,
     turn: Arc<Turn>,
 }
 
-/// The lock and the wake-up signal of a resource. They are kept when the resource's definition changes.
+/// The lock and the wake-up signal of a site resource (such as a database). They are kept when the resource's
+/// definition changes.
 #[derive(Default)]
 pub(crate) struct Turn {
-    /// A lock that is held during an attempt to move the resource.
+    /// A lock that is held during an attempt to move the site resource to another instance.
     moving: tokio::sync::Mutex<()>,
-    /// Notifying this makes the leader observe the resource at once.
+    /// Notifying this makes the leader query the site resource's state at once.
     look: Notify,
 }
 
@@ -68,7 +69,7 @@ impl Fleet {
         found.map_err(|reason| SitesError::invalid("plugin", reason))
     }
 
-    /// A resource from this member's copy of the store, bound to its plugin. `None` if there is no such resource.
+    /// A site resource from this member's copy of the store, bound to its plugin. `None` if there is no such resource.
     pub(crate) async fn handle(
         &self,
         store: &SiteStore,
@@ -99,7 +100,7 @@ impl Fleet {
         Ok(Some(handle))
     }
 
-    /// A resource bound to its plugin. Fails if there is no such resource.
+    /// A site resource bound to its plugin. Fails if there is no such resource.
     pub(crate) async fn existing(
         &self,
         store: &SiteStore,
@@ -112,7 +113,7 @@ impl Fleet {
         Arc::clone(&self.known.lock().entry(name.to_owned()).or_default().turn)
     }
 
-    /// Drops the plugins of deleted resources, and with them their credentials.
+    /// Drops the plugins of deleted site resources, and with them their credentials.
     pub(crate) async fn forget_deleted(&self, store: &SiteStore) {
         if let Ok(state) = store.member.state(Stale).await {
             self.known.lock().retain(|name, _| {
@@ -130,7 +131,7 @@ fn gone(name: &str) -> SitesError {
     ))
 }
 
-/// Validates a resource against a version of its plugin, and binds it. No network request is sent.
+/// Validates a site resource's definition against a version of its plugin, and binds it. No network request is sent.
 pub(crate) fn bind(plugin: &Plugin, resource: &SiteResource) -> Result<ResourcePlugin, SitesError> {
     let (asked, is_of_kind) =
         (&plugin.manifest().credentials, plugin.kind() == PluginKind::SiteResource);

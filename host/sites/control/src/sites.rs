@@ -1,4 +1,4 @@
-//! Builds the parts, and answers questions about whole sites.
+//! Builds the service for whole sites from its components, and answers questions about sites.
 
 use std::sync::Arc;
 
@@ -26,7 +26,8 @@ use crate::stalls::{self, OwnWatch};
 use crate::store::{LOSSES, READINESS, SiteStore, StoredReadiness};
 use crate::witness::{self, Memory, Witness};
 
-/// How long the status shows a window's failed run, in milliseconds, unless the window runs again or is changed.
+/// How long the status shows a maintenance window's failed run, in milliseconds, unless the window runs again or is
+/// changed.
 const FAILED_RUN_MS: u64 = 86_400_000;
 
 /// The interfaces and settings through which [`Sites`] acts.
@@ -43,7 +44,7 @@ pub struct Ports {
     pub dns_port: Option<std::net::SocketAddr>,
     /// The plugins of site resources. Without plugins, no resource can be defined.
     pub plugins: Option<Plugins>,
-    /// Records in the group that a resource's plugin is trusted, when the plugin is first used.
+    /// Records in the group that a site resource's plugin is trusted, when the plugin is first used.
     pub adopter: Adopter,
 }
 
@@ -119,7 +120,7 @@ impl Sites {
     }
 
     /// A copy of this service for applying desired-state files. Those may name sites that do not run yet, and keep
-    /// windows that are over.
+    /// maintenance windows that are over.
     #[must_use]
     pub fn for_files(&self) -> Self {
         Self { takes_files: true, ..self.through(&self.store.member) }
@@ -240,7 +241,7 @@ impl Sites {
             let ScheduledWindow { after_ms, last_plan, .. } = window.document;
             let recent = last_plan
                 .filter(|id| now_ms() < after_ms + FAILED_RUN_MS && state.open_plan != Some(*id));
-            // Ignore a missing plan: it may have been deleted to make room for newer plans.
+            // Ignore a missing site move plan: it may have been deleted to make room for newer plans.
             let run = self.store.plan_if(recent).await.unwrap_or_default();
             status.failed_runs.extend(run.filter(|it| it.reason.is_some()));
         }

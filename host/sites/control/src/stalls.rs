@@ -1,5 +1,5 @@
-//! Every voter watches whether the shards that a plan moves accept writes, so that the measurement survives a change of
-//! leader.
+//! Every voter watches whether the shards whose masters a site's move plan hands over accept writes, so that the
+//! measurement survives a change of leader.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use tokio::sync::watch;
 use crate::quorum::members_at;
 use crate::sites::Sites;
 
-/// The topic on which the leader asks voters for the stalls that they have seen. The request is empty.
+/// The topic on which the leader asks voters for the write interruptions that they have seen. The request is empty.
 pub(crate) const TOPIC: &str = "sites.stalls";
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// The write stalls that one member has seen during a plan.
+/// The write stalls that one member has seen during a site's evacuation or return.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Watched {
     plan: u64,
@@ -28,7 +28,7 @@ pub(crate) struct Watched {
 
 pub(crate) type OwnWatch = watch::Sender<Watched>;
 
-/// Watches for write stalls during each plan that moves masters, until the future is dropped.
+/// Watches for write stalls during each site evacuation or return that moves masters, until the future is dropped.
 pub(crate) async fn watch(sites: &Sites) {
     let mut changes = sites.store.watch();
     loop {
@@ -65,7 +65,7 @@ pub(crate) async fn watch(sites: &Sites) {
     }
 }
 
-/// The open plan, if it moves masters and this member is a voter.
+/// The site move plan in progress, if it moves masters and this member is a voter.
 async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     let (store, member) = (&sites.store, &sites.store.member);
     let open = store.state(Stale).await?.1.open_plan;
@@ -73,7 +73,7 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     Ok(plan.filter(|it| it.steps.iter().any(|it| it.kind == StepKind::MoveMasters)))
 }
 
-/// The longest stall so far, and whether a member has watched all the time.
+/// The longest write interruption of a shard so far in a site's move, and whether a member has watched all the time.
 ///
 /// The result is the shortest stall that any member with a complete observation has seen, because a member that is cut
 /// off from a node sees a stall that clients may not have. Members at the evacuated site count only if there is no

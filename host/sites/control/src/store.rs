@@ -14,18 +14,20 @@ use crate::progress::{Progress, SitesState};
 
 pub(crate) const SPACE: Space = Space::System;
 const PREFIX: &str = "sites/";
-/// The key of the sites' shared state. It is written with every change of any plan, so its revision guards all plans.
+/// The key of the sites' shared state. It is written with every change of any site move plan, so its revision guards
+/// all plans.
 const STATE: &str = "sites/state";
 pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
-/// The key prefix of event journals: `resource/NAME` for a resource, and `site/NAME` for a site's loss hooks.
+/// The key prefix of event journals: `resource/NAME` for a site resource, and `site/NAME` for a site's loss hooks.
 pub const EVENTS: &str = "sites/events/";
-/// The key prefix of loss records. Each site that is down has one while any loss hook exists.
+/// The key prefix of the records of which hooks have been called after a site's loss. Each site that is down has one,
+/// as long as any hook is defined for losses.
 pub(crate) const LOSSES: &str = "sites/losses/";
 pub(crate) const RUNNER: &str = "sites/runner";
 
-/// The most services that a stored forecast keeps. With the limits on masters, lines and risks, this makes the forecast
-/// fit into one value.
+/// The most names of DNS services that the stored forecast of a site's move keeps. With the limits on masters, lines
+/// and risks, this makes the forecast fit into one value.
 const MAX_SERVICES: usize = 5_000;
 const MAX_MASTERS: usize = 2_000;
 const MAX_LINES_OR_RISKS: usize = 500;
@@ -72,7 +74,7 @@ impl SiteStore {
         }
     }
 
-    /// Fails unless all members support site resources, and hooks that run outside of plans.
+    /// Fails unless all members support site resources, and hooks that run outside of site evacuations and returns.
     pub(crate) fn check_resources_known(&self, field: &str) -> Result<(), SitesError> {
         match self.member.has_feature(Feature::SiteResources) {
             true => Ok(()),
@@ -83,7 +85,7 @@ impl SiteStore {
         }
     }
 
-    /// Fails for watch-only mode unless all members support it.
+    /// Fails if a hook or a site resource is set to watch-only mode while some member does not support that mode.
     pub(crate) fn check_mode(&self, mode: Option<Mode>) -> Result<(), SitesError> {
         match mode != Some(Mode::Watch) || self.member.has_feature(Feature::Watching) {
             true => Ok(()),
@@ -128,7 +130,7 @@ impl SiteStore {
         done.filter_map(|it| Some(it.report.timeline.last()?.at_ms)).max()
     }
 
-    /// A transaction that stores a plan's forecast.
+    /// A transaction that stores the forecast of a site's move plan.
     pub(crate) fn put_forecast(&self, id: u64, mut forecast: Forecast) -> Txn {
         if !self.keeps_evidence() {
             (forecast.dependencies, forecast.unknowable) = Default::default();
@@ -183,7 +185,8 @@ impl SiteStore {
         self.load_or_default(STATE, consistency).await
     }
 
-    /// A plan from this member's copy of the store. It is at least as new as any state that was read before.
+    /// A site's move plan from this member's copy of the store. It is at least as new as any state that was read
+    /// before.
     pub(crate) async fn plan(&self, id: u64) -> Result<Plan, SitesError> {
         let stored = self.documents.load(&plan_key(id), Consistency::Stale).await?;
         stored.map(|it| it.document).ok_or_else(|| {
@@ -194,7 +197,7 @@ impl SiteStore {
         })
     }
 
-    /// The plan with this id, or `None` if no id is given.
+    /// The site move plan with this id, or `None` if no id is given.
     pub(crate) async fn plan_if(&self, id: Option<u64>) -> Result<Option<Plan>, SitesError> {
         match id {
             Some(id) => self.plan(id).await.map(Some),
@@ -207,7 +210,8 @@ impl SiteStore {
         Ok(stored.map(|it| it.document))
     }
 
-    /// Commits a transaction together with a plan and the state, unless the state has changed since `read`.
+    /// Commits a transaction together with a site's move plan and the sites' shared state, unless the state has changed
+    /// since `read`.
     pub(crate) async fn save(
         &self,
         txn: Txn,
@@ -218,7 +222,7 @@ impl SiteStore {
         self.commit(txn.put(SPACE, plan_key(progress.plan.id), encode(&progress.plan))).await
     }
 
-    /// Like [`Self::update`], for a change that cannot fail.
+    /// Changes a site's move plan like [`Self::update`], for a change that cannot fail.
     pub(crate) async fn change(
         &self,
         id: u64,
@@ -231,7 +235,7 @@ impl SiteStore {
         .await
     }
 
-    /// Changes a plan, and retries after a write conflict. Returns the plan with its new revision.
+    /// Changes a site's move plan, and retries after a write conflict. Returns the plan with its new revision.
     pub(crate) async fn update(
         &self,
         id: u64,

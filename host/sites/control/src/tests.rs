@@ -96,7 +96,7 @@ impl Stage {
         eventually(async || self.sites.store.plan(id).await.ok().filter(&is_so)).await
     }
 
-    /// Waits until the plan has stopped running, asserts that it is in this state, and returns it.
+    /// Waits until the site's move plan has stopped running, asserts that it is in this state, and returns it.
     async fn ends(&self, id: u64, state: PlanState) -> Plan {
         let plan = self.until(id, |it| it.state != PlanState::Running).await;
         assert_eq!(plan.state, state, "{plan:#?}");

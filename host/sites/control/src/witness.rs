@@ -24,23 +24,23 @@ use crate::store::SiteStore;
 pub(crate) const TOPIC: &str = "sites.trials";
 /// The topic on which one member tests that it reaches another. The request is empty.
 pub(crate) const PING: &str = "sites.ping";
-/// How long a member may take to answer a request for trials. It is longer than any trial takes.
+/// How long a member may take to answer a request to run a forecast's tests. It is longer than any such test takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
-/// How long a resource's plugin, or a check hook, may take in a trial.
+/// How long a site resource's plugin, or an operator's check hook, may take in a forecast's test.
 const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
-/// How long the result of a provider's or a hook's trial is reused even if a user asks for a fresh one.
+/// How long the result of a forecast's test of a DNS provider or a hook is reused even if a user asks for a fresh one.
 const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
-/// How long the result of a failed trial is reused by routine forecasts. `REUSED_IF_PROVEN` applies to a successful
-/// one.
+/// How long the result of a failed test of a third party's server is reused by periodic forecasts. `REUSED_IF_PROVEN`
+/// applies to a successful one.
 const REUSED_IF_FAILED: Duration = Duration::from_secs(15);
 const REUSED_IF_PROVEN: Duration = Duration::from_secs(600);
 
-/// A group of trials that are run together.
+/// A group of a forecast's tests that are run together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Batch {
     Members,
-    /// The trials that contact a third party's server, such as a provider or a hook.
+    /// The forecast's tests that contact a third party's server, such as a provider or a hook.
     Foreign,
     Checks,
     Visits,
@@ -76,7 +76,7 @@ struct Question {
 /// A member's answer to a request to run a forecast's tests.
 #[derive(Default, Serialize, Deserialize)]
 struct Testimony {
-    /// The member's findings, in the order of the trials.
+    /// The member's test results, in the order of the requested tests.
     findings: Vec<Finding>,
     #[serde(flatten)]
     listeners: Listeners,
@@ -90,7 +90,7 @@ pub(crate) struct Hearing {
     pub(crate) listeners: BTreeMap<MemberId, Listeners>,
 }
 
-/// The cached result of a trial that contacted a third party's server.
+/// The cached result of a forecast's test that contacted a third party's server.
 struct Remembered {
     at: Instant,
     effort: Effort,
@@ -108,8 +108,8 @@ pub(crate) struct Witness {
     pub(crate) remembered: Memory,
 }
 
-/// The cache of trials that contact third parties. It is locked while such trials run, so that concurrent requests
-/// share one trial.
+/// The cached results of a forecast's tests that contact third parties. It is locked while such tests run, so that
+/// concurrent requests share one run.
 #[derive(Default)]
 pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
@@ -160,7 +160,7 @@ impl Witness {
         Hearing { dependencies, unknowable, listeners: ports.collect() }
     }
 
-    /// Runs a trial on all voters, and returns whether it fails for a majority of them.
+    /// Runs one of a forecast's tests on all voters, and returns whether it fails for a majority of them.
     pub(crate) async fn fails_for_most(&self, trial: Trial) -> bool {
         let voters = self.store.member.voters();
         let asked = voters.iter().map(|id| {
@@ -181,12 +181,12 @@ impl Witness {
         serde_json::from_slice(&answer.await.ok()?).ok()
     }
 
-    /// Answers another member's request for trials.
+    /// Answers another member's request to run a forecast's tests.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let Ok(question) = serde_json::from_slice::<Question>(question) else {
             return Vec::new();
         };
-        // Catch up with the leader first: the trials may refer to documents that it has just stored.
+        // Catch up with the leader first: the requested tests may refer to documents that it has just stored.
         if !question.trials.is_empty() && self.store.member.state(Linearizable).await.is_err() {
             return Vec::new();
         }
@@ -221,7 +221,7 @@ impl Witness {
             Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
         });
         for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
-            // If the provider's quota had no room for a new trial, keep the last result.
+            // If the DNS provider's request quota had no room for a new test, keep the last result.
             if finding.age_ms.is_some()
                 || remembered.get(trial).is_none_or(|it| it.finding.age_ms.is_none())
             {
@@ -272,8 +272,8 @@ impl Witness {
         outcome.map_or_else(|reason| Finding::new(Proof::Failed, reason), |()| Finding::proven())
     }
 
-    /// Tests whether an instance of a resource answers. The trial fails only if the plugin works but does not reach the
-    /// instance.
+    /// Tests whether an instance of a site resource answers. The test fails only if the plugin works but does not reach
+    /// the instance.
     async fn try_resource(&self, name: &str, instance: &str) -> Finding {
         let tried = async {
             self.fleet

@@ -3,7 +3,7 @@
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_types::{ErrorKind, Message, ToMessage};
 
-/// Why a request about sites, or a step of a plan, has failed.
+/// Why a request about sites, or a step of a site's move plan, has failed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum SitesError {
     /// Something in the request is wrong.

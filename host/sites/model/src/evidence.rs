@@ -1,4 +1,4 @@
-//! What a recovery depends on, and the evidence for it.
+//! What the recovery from a site's loss depends on, and the evidence for it.
 //!
 //! A forecast lists each [`Need`] with the [`Trial`] that would prove it. Members run the trials, and their
 //! [`Finding`]s turn each need into a [`Dependency`]. A need that no member has tried is unproven.
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::forecast::{Risk, RiskKind};
 use crate::trial::{Finding, Trial};
 
-/// Something that a recovery or a move depends on.
+/// A condition that the recovery from a site's loss, or a site's planned move, depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteDependency")]
 pub struct Dependency {
@@ -64,7 +64,7 @@ pub enum Grounds {
     Tried,
 }
 
-/// The kind of a dependency.
+/// The kind of a condition that a site's recovery or move depends on.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -83,7 +83,7 @@ pub enum DependencyKind {
     Provider,
     /// A name server still answers for the zone.
     NameServers,
-    /// No fixed DNS record points to the site.
+    /// No static DNS record, which failover does not change, points to the site.
     Records,
     /// The quotas of the store and the providers have room for the changes.
     Quota,
@@ -99,17 +99,17 @@ pub enum DependencyKind {
     Discovery,
     /// A hook can be called.
     Hook,
-    /// The recovery stays within the objectives of a service.
+    /// The recovery stays within a service's limits on downtime and data loss.
     Objective,
     /// The stored state can be read.
     State,
-    /// A site resource has an active instance afterwards.
+    /// A site resource, such as a database, has an active instance after the site's loss or move.
     Resource,
 }
 
 impl Dependency {
-    /// Creates a dependency that the leader decides from its own state, without a trial. The forecast later adds who
-    /// has checked it, and when.
+    /// Creates a dependency that the leader decides from its own state, without running a test. The forecast later adds
+    /// who has checked it, and when.
     pub fn new(
         kind: DependencyKind,
         subject: impl Into<Message>,
@@ -133,7 +133,8 @@ impl Dependency {
         Self { rests_on: Some(grounds), ..self }
     }
 
-    /// This dependency as a risk, unless it is proven. Risks use only the kinds that clients of 0.2.0 know.
+    /// This dependency of a forecast, converted to a risk entry, unless it is proven. Risks use only the kinds that
+    /// clients of 0.2.0 know.
     pub fn risk(&self) -> Option<Risk> {
         use DependencyKind as Kind;
         let kind = match (self.state, self.kind) {
@@ -175,25 +176,25 @@ impl From<&Risk> for Dependency {
 pub struct Evidence {
     /// The dependencies that the leader decides from its own state.
     pub decided: Vec<Dependency>,
-    /// The dependencies that members have to prove by trials.
+    /// The forecast's dependencies that members have to prove by running tests.
     pub needs: Vec<Need>,
-    /// What Portolan cannot know.
+    /// The things that the forecast depends on, but that Portolan has no way to check.
     pub unknowable: Vec<Message>,
 }
 
-/// A dependency that only a trial can prove.
+/// A dependency of a forecast that a member can prove only by running a test.
 #[derive(Debug, Clone)]
 pub struct Need {
     pub kind: DependencyKind,
     pub subject: Message,
-    /// What holds if the trial succeeds.
+    /// The statement that is proven if the test succeeds.
     pub claim: Message,
     pub trial: Trial,
 }
 
 impl Need {
-    /// Combines the findings of all members that should have tried this need into a dependency. The worst finding
-    /// counts. If all members have abstained, the error says what cannot be known.
+    /// Combines the results of all members that should have run this test into a dependency of the forecast. The worst
+    /// result counts. If no member was able to run it, the error says what cannot be known.
     pub fn judge<'a>(
         self,
         findings: impl Iterator<Item = (MemberId, &'a Finding)> + Clone,

@@ -20,11 +20,11 @@ use crate::resource_state::Instance;
 pub enum SiteChange {
     /// The site's addresses, nodes and members stop answering, all at once.
     Loss,
-    /// The site's lines and masters are moved away.
+    /// The site's DNS lines and masters are moved away.
     Evacuation,
-    /// The site's lines are moved away, and its masters stay.
+    /// The site's DNS lines are moved away, and its masters stay.
     Drain,
-    /// The site gets back the lines and masters that were moved away.
+    /// The site gets back the DNS lines and masters that were moved away.
     Return,
 }
 
@@ -38,7 +38,7 @@ impl SiteChange {
     }
 }
 
-/// What a forecast assumes.
+/// The event that a forecast is about: one site's loss, evacuation, drain or return.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteScenario")]
 pub struct Scenario {
@@ -51,7 +51,7 @@ pub struct Scenario {
     pub to: Option<String>,
 }
 
-/// What the controllers would decide in a scenario.
+/// What DNS steering and cluster control would decide if a site were lost, evacuated or returned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteForecast")]
 pub struct Forecast {
@@ -59,10 +59,11 @@ pub struct Forecast {
     pub scenario: Scenario,
     /// When the forecast was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What would not recover, or not move. The scenario is safe if this list is empty. For a loss, each unproven
-    /// dependency is listed with the kind `unknown`. Unproven dependencies do not stop a plan.
+    /// What would not recover from the site's loss, or not move with the site. The scenario is safe if this list is
+    /// empty. For a loss, each dependency without evidence is listed with the kind `unknown`. Such dependencies do not
+    /// stop an evacuation or a return.
     pub risks: Vec<Risk>,
-    /// The lines that move.
+    /// The ISP lines in DNS that move to other sites.
     pub lines: Vec<LineMove>,
     /// The shards that get another master.
     pub masters: Vec<MasterMove>,
@@ -78,7 +79,8 @@ pub struct Forecast {
     /// Further things that the scenario depends on, but that Portolan cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknowable: Vec<Message>,
-    /// For a loss: when the site was last evacuated without force, as far as the kept plans show. Milliseconds since 1970.
+    /// In the forecast of a site's loss: when the site was last evacuated without force, as far as the kept plans show.
+    /// Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_evacuated_ms: Option<u64>,
 }
@@ -92,7 +94,7 @@ impl Forecast {
     }
 }
 
-/// A line that moves in the same way for some services of a zone.
+/// An ISP line that moves between the same sites for several DNS services of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineMove {
     /// The DNS zone of the services.
@@ -101,13 +103,14 @@ pub struct LineMove {
     pub line: String,
     /// The record types that move: `A`, `AAAA` or both.
     pub types: Vec<String>,
-    /// The sites that serve the line before the move.
+    /// The sites that serve the ISP line before the move.
     pub from: Vec<String>,
-    /// The sites that serve the line after the move.
+    /// The sites that serve the ISP line after the move.
     pub to: Vec<String>,
-    /// The number of services whose line moves.
+    /// The number of DNS services whose ISP line moves.
     pub count: usize,
-    /// The names of the services. A very large plan keeps only the first ones.
+    /// The names of the DNS services whose ISP line moves. A very large evacuation or return plan keeps only the first
+    /// ones.
     pub services: Vec<String>,
     /// How long it takes until the site counts as down; 0 for a planned move.
     pub detection_ms: u64,
@@ -153,7 +156,7 @@ pub struct MasterMove {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceMove")]
 pub struct ResourceMove {
-    /// The name of the resource.
+    /// The name of the site resource, such as a database.
     pub resource: String,
     /// The instance that is active now.
     pub from: Instance,
@@ -182,7 +185,7 @@ pub struct QuorumForecast {
     pub election_ms: u64,
 }
 
-/// Something that would not recover, or not move.
+/// Something that a forecast expects not to recover from a site's loss, or not to move with the site.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteRisk")]
 pub struct Risk {
@@ -203,7 +206,7 @@ impl Risk {
     }
 }
 
-/// The kind of a risk.
+/// The kind of a risk in the forecast of a site's loss or move.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -212,9 +215,9 @@ impl Risk {
 pub enum RiskKind {
     /// The group loses its majority.
     Quorum,
-    /// No other healthy site can serve a line of a service.
+    /// No other healthy site can serve an ISP line of a DNS service.
     NoSpare,
-    /// No check would notice that the site is down, or it is forced up.
+    /// No health check would notice that the site is down, or an operator has forced the site to count as up.
     Undetected,
     /// A provider cannot be written to: its credentials are refused, or its plugin does not run.
     Provider,
@@ -226,11 +229,11 @@ pub enum RiskKind {
     NoFailover,
     /// A shard would have a master afterwards, but that master would refuse writes.
     NoWrites,
-    /// A service that follows a cluster would be served away from its masters.
+    /// A DNS service that should stay with a cluster's masters would be served from another site than they are at.
     AwayFromData,
     /// The site or the replica that should take over is not fit to do so, a hook cannot be called, or a recovery
     /// objective is missed.
     Unfit,
-    /// Something is unproven, or cannot be read.
+    /// A condition that the forecast depends on has no evidence, or cannot be read.
     Unknown,
 }

@@ -1,4 +1,4 @@
-//! Hooks: steps that an operator adds to the plans of sites.
+//! Hooks: steps that an operator adds to the plans that evacuate or return a site.
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ const MAX_QUESTION_BYTES: usize = 500;
 const METHODS: [&str; 5] = ["POST", "PUT", "PATCH", "DELETE", "GET"];
 const HOUR_MS: u64 = 3_600_000;
 
-/// Whether a hook runs before or after its phase.
+/// Whether a hook runs before or after its phase of a site's move, such as moving the traffic or the data.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "HookMoment")]
 pub enum Moment {
-    /// Before the first step of the phase.
+    /// The hook runs before the first step of its phase of the site's move.
     Before,
-    /// After the last step of the phase.
+    /// The hook runs after the last step of its phase of the site's move.
     After,
 }
 
@@ -39,32 +39,32 @@ pub enum Moment {
 pub enum Occasion {
     /// The hook runs in evacuations.
     Evacuate,
-    /// The hook runs in returns.
+    /// The hook runs when an evacuated site returns to service.
     Return,
     /// The hook runs once after the unplanned loss of a site, when the site's DNS lines (phase `traffic`) or its
     /// masters (phase `data`) have moved away. `when` is `after`.
     Loss,
-    /// The hook is a check: it runs for each forecast, and its failure is a risk. It is a `GET`, and runs `before` the
-    /// phase that needs it.
+    /// The hook is a check: it runs for each forecast of a site's loss or move, and its failure is reported as a risk.
+    /// It is a `GET`, and runs `before` the phase that needs it.
     Check,
 }
 
-/// A step that an operator adds to plans: an HTTP call, or an approval by a person.
+/// A step that an operator adds to the plans that evacuate or return a site: an HTTP call, or an approval by a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteHook")]
 pub struct Hook {
-    /// The name of the hook. Hooks at the same point of a plan run in the order of their names.
+    /// The name of the hook. Hooks at the same point of a site's move plan run in the order of their names.
     pub name: String,
-    /// The site whose plans include the hook. If left out, the plans of all sites do.
+    /// The site whose evacuation and return plans include the hook. If left out, the plans of all sites do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
     /// When the hook runs. If left out, in evacuations and in returns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Occasion>,
-    /// Whether the hook runs before or after its phase.
+    /// Whether the hook runs before or after its phase of a site's move.
     pub when: Moment,
-    /// The phase of the plan that the hook belongs to.
+    /// The phase of the site's move plan that the hook belongs to.
     pub phase: Phase,
     /// The request to send. Give this or `approval`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,12 +88,13 @@ impl Document for Hook {}
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HookCall {
-    /// The URL of the request. Anyone who can read plans sees it, so secrets belong in `credential`.
+    /// The URL of the request. Anyone who can read the sites' move plans sees it, so secrets belong in `credential`.
     pub url: String,
     /// `POST` (if left out), `PUT`, `PATCH`, `DELETE` or `GET`. A check is always a `GET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// The JSON to send, in at most 4,096 bytes. If left out, a description of the plan and the step.
+    /// The JSON to send, in at most 4,096 bytes. If left out, a description of the site's move plan and its current
+    /// step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
     /// The name of the credential to send.
@@ -179,7 +180,7 @@ impl Hook {
         Err(SitesError::invalid(at, message))
     }
 
-    /// Whether the hook runs outside of plans: after a loss, or as a check.
+    /// Whether the hook runs outside of evacuations and returns: after a site's loss, or as a check for forecasts.
     pub fn is_outside_plans(&self) -> bool {
         matches!(self.on, Some(Occasion::Loss | Occasion::Check))
     }
@@ -201,7 +202,7 @@ impl Hook {
         if self.call.is_some() { StepKind::Call } else { StepKind::Approval }
     }
 
-    /// Whether the hook is part of a site's plans in this direction.
+    /// Whether the hook is part of a site's evacuation plans or its return plans, depending on the direction.
     pub fn runs_for(&self, site: &str, direction: Direction) -> bool {
         self.runs_on(
             site,

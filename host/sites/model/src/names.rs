@@ -14,7 +14,8 @@ pub fn is_same_site(one: &str, other: &str) -> bool {
     one.eq_ignore_ascii_case(other)
 }
 
-/// Validates the name of a site, a hook, a credential or a window. `at` is the request field, for the error.
+/// Validates the name of a site, a hook, a credential or a maintenance window. `at` is the request field, for the
+/// error.
 pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
     let is_plain = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
     if is_plain && name.len() <= MAX_NAME_BYTES && name.bytes().any(|it| it != b'.') {

@@ -10,7 +10,7 @@ use crate::names::{check_name, check_range, is_same_site};
 use crate::ports::ClusterName;
 use crate::step::{Step, StepState};
 
-/// The most entries in a plan's timeline. Beyond that, entries are dropped from its middle.
+/// The most entries in the event log of a site's move plan. Beyond that, entries are dropped from its middle.
 const MAX_TIMELINE: usize = 500;
 
 /// Whether a site leaves service or comes back.
@@ -55,23 +55,23 @@ impl Order {
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "SitePlanRequest")]
 pub struct PlanRequest {
-    /// The site that takes over. If left out, each line and shard goes to its next site by priority. Not allowed for a
-    /// return.
+    /// The site that takes over. If left out, each DNS line and shard goes to its next site by priority. Not allowed
+    /// for a return.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Whether the lines or the masters move first. If left out, `traffic-first`, or for a return the reverse of its
-    /// evacuation's order.
+    /// Whether the site's DNS lines or the masters move first. If left out, `traffic-first`, or for a return the
+    /// reverse of its evacuation's order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
-    /// Moves only the lines: masters and leadership stay. Not for a return.
+    /// Moves only the site's DNS lines: database masters and Raft leadership stay. Not for a return.
     pub traffic_only: bool,
-    /// Goes on in spite of risks, leaves in place whatever cannot move, and skips hooks that cannot be called. Even a
-    /// forced plan never gives up a write.
+    /// Moves the site in spite of forecast risks, leaves in place whatever cannot move, and skips hooks that cannot be
+    /// called. Even a forced plan never gives up a write.
     pub force: bool,
-    /// How long each of Portolan's own steps may take: a second to a day. If left out, five minutes.
+    /// How long each step of the site's move, other than hooks, may take: a second to a day. If left out, five minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step_timeout_ms: Option<u64>,
-    /// Carries the plan out at once.
+    /// Carries the evacuation or return out at once, instead of only proposing it.
     pub apply: bool,
 }
 
@@ -102,93 +102,94 @@ impl PlanRequest {
     }
 }
 
-/// How far a plan has come.
+/// How far a site's evacuation or return plan has come.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SitePlanState")]
 pub enum PlanState {
-    /// The plan waits to be applied.
+    /// The site's move plan is only proposed, and waits for an operator to start it.
     Proposed,
-    /// The leader is carrying out the plan.
+    /// The leader is carrying out the site's move plan.
     Running,
-    /// A person must approve the plan's next step.
+    /// A person must approve the next step of the site's move plan.
     AwaitingApproval,
-    /// An operator has paused the plan.
+    /// An operator has paused the site's move plan.
     Paused,
-    /// A step has failed. The plan can be resumed or rolled back.
+    /// A step of the site's move plan has failed. The plan can be resumed or rolled back.
     Failed,
-    /// All steps are done.
+    /// All steps of the site's move plan are done.
     Done,
-    /// The plan has ended without changing anything: its check has failed, or its window was missed.
+    /// The site's move plan has ended without changing anything: its initial check has failed, or its maintenance
+    /// window was missed.
     Refused,
-    /// The plan was rolled back. The plan in `undone_by` undoes what it had done.
+    /// The site's move plan was rolled back. The plan in `undone_by` undoes what it had done.
     RolledBack,
 }
 
-/// What an operator does with a plan.
+/// What an operator does with a site's evacuation or return plan.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SitePlanAction")]
 pub enum PlanAction {
-    /// Starts a proposed plan.
+    /// Starts a proposed site move plan.
     Apply,
-    /// Pauses a plan once the running handovers and hook calls have ended.
+    /// Pauses a site's move plan once the running handovers and hook calls have ended.
     Pause,
-    /// Continues a paused plan, or tries its failed step again.
+    /// Continues a paused site move plan, or tries its failed step again.
     Resume,
-    /// Continues a failed plan after its failed step. Steps that move something cannot be skipped.
+    /// Continues a failed site move plan after its failed step. Steps that move something cannot be skipped.
     Skip,
-    /// Gives the approval that a plan is waiting for.
+    /// Gives the approval that a site's move plan is waiting for.
     Approve,
-    /// Denies the approval that a plan is waiting for, which fails the step.
+    /// Denies the approval that a site's move plan is waiting for, which fails the step.
     Reject,
-    /// Rolls a plan back, with a new plan in the other direction.
+    /// Rolls a site's move plan back, with a new plan in the other direction.
     Rollback,
 }
 
-/// An evacuation or a return.
+/// The steps and the progress of one evacuation of a site, or of its return to service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlan")]
 pub struct Plan {
-    /// The number of the plan.
+    /// The number of the site's move plan.
     pub id: u64,
     /// The site, and what happens to it.
     #[serde(flatten)]
     pub scenario: Scenario,
-    /// Whether the lines or the masters move first.
+    /// Whether the site's DNS lines or the masters move first.
     pub order: Order,
-    /// Whether the plan goes on in spite of risks.
+    /// Whether the site's move goes on in spite of forecast risks.
     pub force: bool,
-    /// How long each of Portolan's own steps may take.
+    /// How long each step of the site's move, other than hooks, may take.
     pub step_timeout_ms: u64,
-    /// How far the plan has come.
+    /// How far the site's move plan has come.
     pub state: PlanState,
-    /// Why the plan has failed or was refused.
+    /// Why the site's move plan has failed or was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Message>,
     /// When the plan was made, in milliseconds since 1970.
     pub created_ms: u64,
-    /// The scheduled window that started the plan.
+    /// The maintenance window that started this site move plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<String>,
-    /// Whether the plan is a drill, which is rolled back as soon as it fails.
+    /// Whether the plan is a drill: a practice evacuation of a site, which is rolled back as soon as it fails.
     pub is_drill: bool,
-    /// When the site returns by itself. Milliseconds since 1970.
+    /// When the evacuated site returns to service automatically. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub return_at_ms: Option<u64>,
-    /// The id of the unfinished plan that this one rolls back.
+    /// The id of the unfinished site move plan that this one rolls back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolls_back: Option<u64>,
-    /// The id of the plan that undoes this one.
+    /// The id of the site move plan that undoes this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone_by: Option<u64>,
     /// The plan's steps, in order.
     pub steps: Vec<Step>,
-    /// What has happened so far.
+    /// The report of what the site's move has done so far.
     pub report: Report,
 }
 
@@ -206,7 +207,7 @@ impl Plan {
         steps.find(|(_, it)| !matches!(it.state, StepState::Done | StepState::Skipped))
     }
 
-    /// Adds an entry to the plan's timeline.
+    /// Adds an entry to the event log of the site's move plan.
     pub fn record(&mut self, at_ms: u64, text: Message) {
         let timeline = &mut self.report.timeline;
         if timeline.len() >= MAX_TIMELINE {
@@ -216,23 +217,23 @@ impl Plan {
     }
 }
 
-/// The report of what a plan has done.
+/// The report of what a site's move plan has done.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlanReport")]
 pub struct Report {
     /// What has happened, oldest first.
     pub timeline: Vec<TimelineEntry>,
-    /// The longest time for which a shard or a resource took no writes. Left out if none was measured.
+    /// The longest time for which a shard or a site resource took no writes. Left out if none was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_stall: Option<Stall>,
     /// Where the outcome differs from the forecast.
     pub differences: Vec<Message>,
-    /// What the plan has relied on without evidence.
+    /// The conditions that the site's move has relied on without evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unproven: Vec<Message>,
 }
 
-/// Something that has happened to a plan.
+/// Something that has happened to a site's move plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TimelineEntry {
     /// When the event happened, in milliseconds since 1970.
@@ -241,11 +242,11 @@ pub struct TimelineEntry {
     pub text: Message,
 }
 
-/// A time in which a shard or a resource took no writes.
+/// A time in which a shard or a site resource took no writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WriteStall")]
 pub struct Stall {
-    /// The shard's cluster, as `namespace/name`. For a resource, this is the resource's name, without a slash.
+    /// The shard's cluster, as `namespace/name`. For a site resource, this is the resource's name, without a slash.
     pub cluster: ClusterName,
     /// The shard's index in its cluster.
     pub shard: usize,

@@ -1,7 +1,7 @@
 //! What moving a site needs from DNS steering and from the clusters.
 //!
 //! Each method that changes something may be repeated, also by another leader and after it was cancelled halfway. Each
-//! implementation stores what a return needs before anything moves. The caller retries a call that fails with a
+//! implementation stores what a site's return needs before anything moves. The caller retries a call that fails with a
 //! [transient](SitesError::is_transient) error until the step's time is up. Methods run on the leader unless they say
 //! otherwise. They write through the handle that `through` was given, which fences off former leaders.
 
@@ -42,24 +42,24 @@ pub struct TrafficSite {
     pub is_lost: bool,
     /// The members at the site.
     pub members: BTreeSet<MemberId>,
-    /// The lines that the site currently serves.
+    /// The ISP lines that the site currently serves.
     pub lines: Vec<ServedLine>,
 }
 
 /// The sites that suit the DNS services that follow one cluster's masters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Followers {
-    /// The healthy sites that serve the services' lines, and then the sites that would take the lines over, the best
-    /// first.
+    /// The healthy sites that serve the DNS services' ISP lines, and then the sites that would take the lines over, the
+    /// best first.
     pub sites: Vec<String>,
-    /// The sites that are down for all services that follow the cluster.
+    /// The sites that are down for all DNS services that are set to stay with the cluster's masters.
     pub down: BTreeSet<String>,
 }
 
-/// Selects a part of the services that a scenario affects.
+/// Selects a part of the DNS services that a site's move affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Services {
-    /// The services that move with the site's lines.
+    /// The DNS services that move when the site's traffic moves, whatever the database masters do.
     Independent,
     /// The services that follow a cluster's masters, or point to its nodes.
     Following,
@@ -70,11 +70,11 @@ pub enum Services {
 pub struct TrafficForecast {
     /// The clusters whose nodes some DNS service points to.
     pub published: BTreeSet<ClusterName>,
-    /// The lines that move.
+    /// The ISP lines in DNS that move to other sites.
     pub lines: Vec<LineMove>,
-    /// The lines that would not move or recover, and why.
+    /// The DNS lines that would not move or recover, and why.
     pub risks: Vec<Risk>,
-    /// What the moves depend on.
+    /// The conditions that moving the DNS lines depends on.
     pub evidence: Evidence,
 }
 
@@ -85,18 +85,18 @@ pub struct DataForecast {
     pub masters: Vec<MasterMove>,
     /// The shards that would not move or recover, and why.
     pub risks: Vec<Risk>,
-    /// What the moves depend on.
+    /// The conditions that moving the masters depends on.
     pub evidence: Evidence,
-    /// The sites of each cluster's masters after the scenario.
+    /// The sites of each cluster's masters after the site's loss or move.
     pub sites: DataSites,
-    /// The replica sets that have a node outside the scenario's site.
+    /// The replica sets that have a node outside the site that is lost or moved.
     pub replica_sets: Vec<ClusterName>,
 }
 
 /// The outcome of one attempt to move masters.
 #[derive(Debug, Default)]
 pub struct Handovers {
-    /// One stall for each master that was stopped, even if it then stayed the master.
+    /// One write interruption for each master that was stopped, even if it then stayed the master.
     pub stalls: Vec<Stall>,
     /// Why the moves of some shards are not done. Each error names its shard.
     pub errors: Vec<SitesError>,
@@ -123,21 +123,21 @@ pub trait Traffic: Send + Sync {
     /// The addresses of all sites.
     async fn addresses(&self) -> Result<AddressBook, SitesError>;
 
-    /// Runs trials of health checks, or one trial of a provider, and returns a finding for each. May be called on any
-    /// member.
+    /// Runs a forecast's tests of health checks, or one test of a DNS provider, and returns a result for each. May be
+    /// called on any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
-    /// The trials that would prove that the sites to which these lines move really serve.
+    /// The tests that would prove that the sites to which these DNS lines move really serve the application.
     async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError>;
 
     /// How long resolvers may still cache an outdated answer that points to a site.
     async fn lingering(&self, site: &str) -> Result<Duration, SitesError>;
 
-    /// Takes the site out of service, or back into it, and returns once the new owners of the lines are stored.
+    /// Takes the site out of service, or back into it, and returns once the new sites of its DNS lines are stored.
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError>;
 
-    /// Waits at most a few seconds until the lines have moved and the name servers give the new answers. Returns how
-    /// long resolvers may keep an older answer. With `force`, a line that no other site can serve may stay.
+    /// Waits at most a few seconds until the DNS lines have moved and the name servers give the new answers. Returns
+    /// how long resolvers may keep an older answer. With `force`, a line that no other site can serve may stay.
     async fn verify(
         &self,
         scenario: &Scenario,
@@ -145,15 +145,15 @@ pub trait Traffic: Send + Sync {
         force: bool,
     ) -> Result<Duration, SitesError>;
 
-    /// One sentence for each expected move whose line is served by other sites than expected.
+    /// One sentence for each DNS line that ended up at other sites than the forecast expected.
     async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError>;
 
-    /// The clusters that services follow, with the sites that suit those services. This is nearly free while nothing
-    /// changes.
+    /// The clusters whose masters some DNS services are set to stay with, with the sites that suit those services. This
+    /// is nearly free while nothing changes.
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError>;
 
-    /// Stores the sites of the followed clusters' masters if they have changed, and deletes the entries of all other
-    /// clusters.
+    /// For each cluster whose masters DNS services follow, stores the sites of those masters if they have changed.
+    /// Deletes the entries of all other clusters.
     async fn follow(&self, sites: &DataSites) -> Result<(), SitesError>;
 }
 
@@ -180,7 +180,7 @@ pub trait Data: Send + Sync {
         effort: Effort,
     ) -> Result<DataForecast, SitesError>;
 
-    /// Runs trials of nodes, and returns a finding for each. May be called on any member.
+    /// Runs a forecast's tests of database nodes, and returns a result for each. May be called on any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
     /// Probes the shards that have a node at the site, and reports each write stall repeatedly as it grows. May be
@@ -217,7 +217,7 @@ pub trait Data: Send + Sync {
         followers: &BTreeMap<ClusterName, Followers>,
     ) -> Result<DataSites, SitesError>;
 
-    /// Hands over the live masters at sites that are down for a cluster's following services, to the site that has
-    /// taken over their lines. A master stays if no replica there keeps up with it, or if automatic failover is off.
+    /// Hands over the live masters at sites that are down for the DNS services that follow a cluster, to the site that
+    /// now serves those services. A master stays if no replica there keeps up with it, or if automatic failover is off.
     async fn join_followers(&self, cluster: &str, followers: &Followers) -> Handovers;
 }

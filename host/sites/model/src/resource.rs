@@ -17,7 +17,7 @@ use crate::resource_state::ResourceState;
 
 /// The placeholder for a secret. In a request, it keeps the stored secret.
 pub const SET: &str = "set";
-/// The most entries in each of a resource's `credentials`, `hosts`, `placement` and `after`.
+/// The most entries in each of a site resource's `credentials`, `hosts`, `placement` and `after`.
 const MAX_ITEMS: usize = 64;
 /// The size limit, in bytes, of the settings as JSON, of each secret, and of each PEM text.
 const MAX_BYTES: usize = 16 << 10;
@@ -28,7 +28,7 @@ const MAX_INSTANCE_BYTES: usize = 128;
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SiteResource {
-    /// The name of the resource.
+    /// The name of the site resource, such as a database.
     pub name: String,
     /// The name of a plugin that implements the WIT world `site-resource`.
     pub plugin: String,
@@ -43,14 +43,14 @@ pub struct SiteResource {
     /// The hosts that the plugin may reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostGrant>,
-    /// What happens after the unplanned loss of the resource's active instance.
+    /// What happens after the unplanned loss of the site resource's active instance.
     #[serde(default)]
     pub on_loss: LossRule,
     /// Whether Portolan may move the resource, or only watches it. If a request leaves this out, the mode is unchanged.
     /// Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
-    /// The resources that a plan moves before this one.
+    /// The site resources that an evacuation or a return moves before this one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub after: BTreeSet<String>,
     /// The site and the address of instances, by instance name. They override those that the plugin reports.
@@ -73,26 +73,26 @@ pub struct SiteResource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub client_key: Option<Zeroizing<String>>,
-    /// The resource's own limits for each call of the plugin.
+    /// The site resource's own limits for each call of the plugin.
     #[serde(default, skip_serializing_if = "BindingLimits::is_empty")]
     pub limits: BindingLimits,
 }
 
-/// What happens after the unplanned loss of the active instance.
+/// What happens after the unplanned loss of a site resource's active instance.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteResourceLossRule")]
 pub enum LossRule {
-    /// The resource's own manager replaces the lost instance, and Portolan follows its choice.
+    /// The site resource's own failover manager replaces the lost instance, and Portolan follows its choice.
     #[default]
     Follow,
-    /// Portolan raises a trouble, and waits for a person to order a move.
+    /// Portolan reports the loss as a problem, and waits for a person to order a move to another instance.
     Ask,
-    /// Portolan moves the resource, if the plugin can fence the lost instance.
+    /// Portolan makes another instance of the site resource active, if the plugin can fence the lost instance.
     Automatic,
 }
 
-/// The site and the address of an instance.
+/// The site and the address of an instance of a site resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteResourcePlace")]
@@ -105,13 +105,13 @@ pub struct InstancePlace {
     pub address: Option<IpAddr>,
 }
 
-/// A resource without its secrets, and what the leader has last observed.
+/// A site resource (such as a database) without its secrets, and what the leader has last observed.
 #[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceView")]
 pub struct ResourceView {
-    /// The resource as an operator has defined it, without its secrets.
+    /// The site resource as an operator has defined it, without its secrets.
     pub resource: SiteResource,
-    /// The state of the resource, as the leader has last observed it.
+    /// The state of the site resource, as the leader has last observed it.
     pub state: ResourceState,
 }
 
@@ -121,7 +121,7 @@ impl std::fmt::Debug for ResourceView {
     }
 }
 
-/// An operator's order to make another instance active.
+/// An operator's order to make another instance of a site resource active.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteResourceMoveRequest")]
@@ -141,7 +141,7 @@ impl MoveRequest {
 }
 
 impl SiteResource {
-    /// Fails if Portolan only watches the resource.
+    /// Fails if the site resource is set to watch-only, so that Portolan may not move it.
     pub fn check_managed(&self) -> Result<(), SitesError> {
         match self.mode.unwrap_or_default() {
             Mode::Manage => Ok(()),
@@ -237,7 +237,7 @@ impl SiteResource {
     }
 }
 
-/// The names of the resources in the order in which they move: each comes after the resources in its `after`, and
+/// The names of the site resources in the order in which they move: each comes after the resources in its `after`, and
 /// otherwise they are ordered by name.
 ///
 /// # Errors

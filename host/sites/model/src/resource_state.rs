@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 use crate::names::is_same_site;
 use crate::resource::LossRule;
 
-/// A resource counts as down once no instance has been active for this many milliseconds. A switchover by its own
+/// A site resource counts as down once no instance has been active for this many milliseconds. A switchover by its own
 /// manager takes some seconds.
 const DOWN_AFTER_MS: u64 = 5_000;
-/// After Portolan has asked for a move, a resource counts as down only once no instance has been active for this many
-/// milliseconds.
+/// After Portolan has asked for a move, a site resource counts as down only once no instance has been active for this
+/// many milliseconds.
 const MOVE_TAKES_MS: u64 = 30_000;
 
-/// The role of an instance of a resource.
+/// The role of an instance of a site resource, such as a database.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteResourceRole")]
@@ -31,7 +31,7 @@ pub enum InstanceRole {
     Unknown,
 }
 
-/// One copy of a resource.
+/// One running copy of a site resource, such as one server of a replicated database.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceInstance")]
 pub struct Instance {
@@ -83,61 +83,61 @@ impl Instance {
     }
 }
 
-/// An instance at a site, with its resource.
+/// An instance at a site, with the name of the site resource (such as a database) that it is a copy of.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SiteInstance {
-    /// The name of the resource.
+    /// The name of the site resource that the instance is a copy of.
     pub resource: String,
     /// The state of the instance.
     pub instance: Instance,
 }
 
-/// What the leader has last observed of a resource, and any move that is ordered.
+/// What the leader has last observed of a site resource (such as a database), and any move that is ordered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "SiteResourceState")]
 pub struct ResourceState {
-    /// The resource's instances. Empty until the resource has been observed.
+    /// The site resource's instances. Empty until the resource has been observed.
     pub instances: Vec<Instance>,
-    /// The instance that was last seen as the only active one. Records point to it, even while none is active.
+    /// The instance that was last seen as the only active one. DNS records point to it, even while none is active.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active: Option<String>,
     /// Since when no instance is active. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inactive_since_ms: Option<u64>,
-    /// Why the plugin cannot observe the resource. The other fields then show an earlier observation.
+    /// Why the plugin cannot observe the site resource. The other fields then show an earlier observation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
     /// When an observation was last stored. Milliseconds since 1970.
     pub observed_ms: u64,
-    /// The move that an operator or the `on_loss` rule has ordered, until that move has ended.
+    /// The move to another instance that an operator or the `on_loss` rule has ordered, until that move has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<MoveOrder>,
-    /// Why the last ordered move has failed, or why the `on_loss` rule orders none.
+    /// Why the last ordered move of the site resource has failed, or why the `on_loss` rule orders none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
     /// Set if the last ordered move may have lost data. It says how far the move's target was behind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Message>,
-    /// When the plugin was last asked to move the resource, in milliseconds since 1970.
+    /// When the plugin was last asked to move the site resource, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
     /// When another instance was last seen to become active. Milliseconds since 1970. From feature level 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
-    /// The instance to which the resource moves back when its evacuated site returns.
+    /// The instance to which the site resource moves back when its evacuated site returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
 }
 
 impl Document for ResourceState {}
 
-/// An order to move a resource outside of a plan.
+/// An order to make another instance of a site resource active, outside of a site's evacuation or return.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceOrder")]
 pub struct MoveOrder {
-    /// The name of the target instance or site. If left out, the loss rule `automatic` has given the order, and any
-    /// instance will do.
+    /// The name of the target instance or site. If left out, Portolan has given the order itself after the loss of the
+    /// active instance (`on_loss` is `automatic`), and any instance will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// Whether the move goes ahead in spite of any problem that the plugin has found.
@@ -146,7 +146,7 @@ pub struct MoveOrder {
     pub at_ms: u64,
 }
 
-/// The instance that was active when its site was evacuated.
+/// The instance of a site resource that was active when its site was evacuated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceHome")]
 pub struct Home {
@@ -156,21 +156,21 @@ pub struct Home {
     pub instance: String,
 }
 
-/// The kind of an event about a resource, or about the hooks after a site's loss.
+/// The kind of an event about a site resource, or about the hooks after a site's loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SiteEvent {
-    /// Another instance is active, after a move that Portolan has asked for.
+    /// Another instance of the site resource is active, after a move that Portolan has asked for.
     Moved,
-    /// Another instance is active, although Portolan has not asked for a move.
+    /// Another instance of the site resource is active, although Portolan has not asked for a move.
     Failover,
     /// An instance has failed or recovered.
     Health,
-    /// A move was ordered, or has failed.
+    /// A move of the site resource to another instance was ordered, or has failed.
     Order,
     /// A hook was called.
     Hook,
-    /// What Portolan would have done with a resource that it only watches. From feature level 4.
+    /// What Portolan would have done with a site resource that it only watches. From feature level 4.
     WhatIf,
 }
 
@@ -180,7 +180,7 @@ impl std::fmt::Display for SiteEvent {
     }
 }
 
-/// The loss hooks that have run since a site went down.
+/// The operator's hooks that have been called for a site's loss, since the site went down.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LossRecord {
     /// Since when the site is down, in milliseconds since 1970.
@@ -193,7 +193,7 @@ pub struct LossRecord {
 
 impl Document for LossRecord {}
 
-/// Something that is wrong with a resource.
+/// Something that is wrong with a site resource, such as a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alarm {
     pub text: Message,
@@ -207,7 +207,7 @@ impl ResourceState {
         self.instances.iter().find(|it| it.name == name)
     }
 
-    /// The instance that records point to.
+    /// The site resource's instance that was last seen as the only active one. DNS records point to it.
     pub fn last_active(&self) -> Option<&Instance> {
         self.instance(self.active.as_deref()?)
     }
@@ -222,7 +222,7 @@ impl ResourceState {
         self.claimants().next().filter(|_| self.claimants().count() == 1)
     }
 
-    /// The standbys, the best successor first.
+    /// The site resource's standby instances, the best successor first.
     pub fn standbys(&self) -> Vec<&Instance> {
         let mut all =
             Vec::from_iter(self.instances.iter().filter(|it| it.role == InstanceRole::Standby));
@@ -237,7 +237,7 @@ impl ResourceState {
             .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
     }
 
-    /// This state, updated with an observation.
+    /// This state of a site resource, updated with what its plugin has just reported.
     #[must_use]
     pub fn observed(&self, observation: Result<Vec<Instance>, Message>, now_ms: u64) -> Self {
         let mut after = Self { observed_ms: now_ms, error: None, ..self.clone() };
@@ -273,7 +273,7 @@ impl ResourceState {
         facts(self) != facts(before)
     }
 
-    /// What has happened since an earlier observation.
+    /// The events of a site resource, such as failovers and changes of health, since an earlier observation.
     pub fn events_after(&self, before: &Self) -> Vec<(SiteEvent, Message)> {
         let mut events = Vec::new();
         for now in &self.instances {
@@ -315,7 +315,7 @@ impl ResourceState {
         events
     }
 
-    /// The alarm that no instance is active, once that has lasted long enough.
+    /// The alarm that no instance of the site resource is active, once that has lasted long enough.
     pub fn outage(&self, name: &str, rule: LossRule, now_ms: u64) -> Option<Alarm> {
         let since_ms = self.inactive_since_ms?;
         let was_asked_for = self.is_moving(since_ms) && self.moved_ms <= Some(since_ms);

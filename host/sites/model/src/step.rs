@@ -1,4 +1,4 @@
-//! The steps of a plan, and their order.
+//! The steps of a site's move plan, and their order.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::hook::{Hook, Moment};
 use crate::plan::{Direction, Order};
 
-/// A phase of a plan. Hooks can run before and after each phase.
+/// A phase of a site's move plan. Hooks can run before and after each phase.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -26,19 +26,19 @@ pub enum Phase {
     Verify,
 }
 
-/// What a step does.
+/// What a step of a site's move plan does.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteStepKind")]
 pub enum StepKind {
-    /// Makes the forecast again, and stops the plan if there is a risk.
+    /// Forecasts the site's move again, and stops the plan if the forecast finds a risk.
     Check,
     /// Moves the DNS lines to their new sites.
     MoveLines,
     /// Waits until the name servers give the new answers. In the phase `data`, it waits for the answers of services
-    /// that follow clusters.
+    /// that follow a cluster's masters.
     VerifyAnswers,
     /// Waits until resolvers have dropped the old answers.
     WaitTtl,
@@ -56,7 +56,7 @@ pub enum StepKind {
     MoveResource,
 }
 
-/// How far a step has come.
+/// How far a step of a site's move plan has come.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -71,11 +71,11 @@ pub enum StepState {
     Done,
     /// The step has failed.
     Failed,
-    /// The step was skipped by an operator, or by a forced plan.
+    /// The step was skipped by an operator, or by a site move that runs with `force`.
     Skipped,
 }
 
-/// A step of a plan.
+/// A step of a site's evacuation or return plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteStep")]
 pub struct Step {
@@ -84,10 +84,10 @@ pub struct Step {
     /// The phase that the step belongs to. The initial check has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The hook of a call or an approval, as it was when the plan was made.
+    /// The operator's hook that this step calls or asks approval for, as it was when the site's move plan was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hook: Option<Hook>,
-    /// The name of the resource that the step moves.
+    /// The name of the site resource (such as a database) that the step moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<String>,
     /// How far the step has come.
@@ -124,7 +124,7 @@ impl Step {
         }
     }
 
-    /// The step's name in the timeline: its hook's name, or its kind and its resource.
+    /// The step's name in the event log of a site's move: its hook's name, or its kind and its site resource.
     pub fn name(&self) -> String {
         match (&self.hook, &self.resource) {
             (Some(hook), _) => hook.name.clone(),
@@ -133,19 +133,19 @@ impl Step {
         }
     }
 
-    /// The timeline's text for the start of this step.
+    /// The text for the start of this step in the event log of a site's move.
     pub fn begin_text(&self) -> Message {
         message!("site-begins", "{name} begins", name = self.name())
     }
 
-    /// The timeline's text for the successful end of this step.
+    /// The text for the successful end of this step in the event log of a site's move.
     pub fn done_text(&self) -> Message {
         message!("site-is-done", "{name} is done", name = self.name())
     }
 }
 
-/// The steps of a plan with these phases. Resources, and hooks at the same point of the plan, keep the order in which
-/// they are given.
+/// The steps of a site's move plan with these phases. Site resources, and hooks at the same point of the plan, keep the
+/// order in which they are given.
 pub fn steps(
     site: &str,
     direction: Direction,

@@ -1,4 +1,4 @@
-//! The trials that members run for a forecast, and their findings.
+//! The tests that members run to check the forecast of a site's loss or move, and their results.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ pub enum Trial {
         #[serde(default)]
         is_check: bool,
     },
-    /// Reads a name at a DNS provider, and may write a trial record.
+    /// Reads a name at a DNS provider, and may write a test record.
     Provider {
         binding: String,
         revision: u64,
@@ -34,7 +34,7 @@ pub enum Trial {
     },
     /// Has the plugin observe a site resource, and checks that an instance answers.
     Resource {
-        /// The resource's name.
+        /// The name of the site resource to test.
         name: String,
         revision: u64,
         instance: String,
@@ -53,7 +53,7 @@ pub enum Trial {
     Visit(ServerPair),
     /// Queries a name server for a zone, or connects to a Sentinel port.
     Port {
-        /// The member that listens on the port. Its own trial does not count.
+        /// The member that listens on the port. Its own test of that port does not count.
         owner: Option<MemberId>,
         address: String,
         zone: Option<String>,
@@ -88,12 +88,12 @@ pub enum Trial {
     },
 }
 
-/// A spare server, and the active server that it would replace for some DNS names.
+/// A standby web server, and the active server that it would replace for some DNS names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ServerPair {
-    /// The sites of the active server and of the spare.
+    /// The sites of the active server and of the standby.
     pub sites: [String; 2],
-    /// The addresses of the active server and of the spare.
+    /// The addresses of the active server and of the standby.
     pub addresses: [IpAddr; 2],
     /// The port that the health checks of both servers connect to.
     pub port: Option<u16>,
@@ -103,12 +103,12 @@ pub struct ServerPair {
 }
 
 impl Trial {
-    /// Whether the trial is unknown to members below feature level 4.
+    /// Whether members of older releases (below feature level 4) do not know this kind of test.
     pub fn is_of_level_4(&self) -> bool {
         matches!(self, Self::Visit(_) | Self::Port { .. })
     }
 
-    /// Whether the trial's outcome is the same from any member, so that only the leader has to run it.
+    /// Whether the test's outcome is the same from any member, so that only the leader has to run it.
     pub fn is_for_leader(&self) -> bool {
         matches!(self, Self::Link { .. } | Self::Equality { .. } | Self::Disk { .. })
     }
@@ -137,7 +137,7 @@ pub enum Effort {
     Full,
 }
 
-/// The outcome of a trial at one member.
+/// The outcome of one of a forecast's tests at one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Whether the test has proven the dependency, has failed, or has shown neither.
@@ -151,38 +151,38 @@ pub struct Finding {
     /// The kind of evidence behind the result. Left out if it is the usual kind for this test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
-    /// Whether the member abstains because it has no way to run the trial.
+    /// Whether the member gives no result because it has no way to run the test.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abstains: bool,
 }
 
 impl Finding {
-    /// The finding of a trial that has just succeeded.
+    /// The result of a test that has just succeeded.
     pub fn proven() -> Self {
         Self::new(Proof::Proven, Message::default())
     }
 
-    /// The finding of a trial that has just ended.
+    /// The result of a test that has just ended.
     pub fn new(state: Proof, reason: Message) -> Self {
         Self { state, reason, age_ms: Some(0), rests_on: None, abstains: false }
     }
 
-    /// The finding of a trial that could not be run.
+    /// The result of a test that could not be run.
     pub fn untried(reason: impl Into<Message>) -> Self {
         Self { age_ms: None, ..Self::new(Proof::Unproven, reason.into()) }
     }
 
-    /// The finding of a member that has no way to run the trial. `what` continues the words "Portolan cannot know".
+    /// The result from a member that has no way to run the test. `what` continues the words "Portolan cannot know".
     pub fn unknowable(what: Message) -> Self {
         Self { abstains: true, ..Self::untried(what) }
     }
 
-    /// The finding of a trial that passes only because the operator has accepted the differences that it found.
+    /// The result of a test that passes only because the operator has accepted the differences that it found.
     pub fn accepted(what: Message) -> Self {
         Self { rests_on: Some(Grounds::Stated), ..Self::new(Proof::Proven, what) }
     }
 
-    /// This finding, made older by `age_ms`.
+    /// This test result, with its age raised by `age_ms`.
     #[must_use]
     pub fn aged(self, age_ms: u64) -> Self {
         Self { age_ms: self.age_ms.map(|it| it + age_ms), ..self }

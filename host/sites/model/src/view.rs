@@ -1,4 +1,4 @@
-//! What the API shows of sites, plans and windows.
+//! What the API shows of sites, their move plans and their maintenance windows.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::resource_state::{Alarm, LossRecord, SiteInstance};
 use crate::step::Phase;
 use crate::window::Window;
 
-/// A site, with its lines, nodes, resources and members.
+/// A site, with its ISP lines, database nodes, site resources and members.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WholeSite")]
 pub struct SiteView {
@@ -24,7 +24,7 @@ pub struct SiteView {
     /// Whether the site passes its own check, as in [`TrafficSite::is_up_itself`](crate::TrafficSite::is_up_itself).
     #[serde(skip)]
     pub is_up_itself: bool,
-    /// The lines that the site currently serves.
+    /// The ISP lines that the site currently serves.
     pub lines: Vec<ServedLine>,
     /// The masters and replicas at the site.
     pub nodes: Vec<SiteNode>,
@@ -39,18 +39,18 @@ pub struct SiteView {
     /// Set while the site is out of service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<Evacuation>,
-    /// The id of the site's plan that has begun and not ended.
+    /// The id of the site's evacuation or return plan that has begun and not ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<u64>,
 }
 
-/// A line that a site serves.
+/// An ISP line whose DNS answers point to a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteServedLine")]
 pub struct ServedLine {
     /// The code of the ISP line.
     pub line: String,
-    /// For how many services the site serves the line.
+    /// For how many DNS services the site serves the ISP line.
     pub services: usize,
 }
 
@@ -79,9 +79,9 @@ pub struct Readiness {
     pub site: String,
     /// The number of things that would not recover, or are not proven to.
     pub count: usize,
-    /// The first ten risks.
+    /// The first ten things that would not recover from the site's loss, or are not proven to.
     pub risks: Vec<Risk>,
-    /// Since when the site has been safe, or at risk, in milliseconds since 1970.
+    /// Since when the site has been safe to lose, or unsafe to lose, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
@@ -95,9 +95,9 @@ pub struct Evacuation {
     pub to: Option<String>,
     /// The id of the plan that took the site out of service.
     pub plan: u64,
-    /// Whether the evacuation moved the lines or the masters first.
+    /// Whether the evacuation moved the DNS lines or the masters first.
     pub order: Order,
-    /// The phases that have begun. A return undoes these.
+    /// The phases of the evacuation that have begun, such as traffic and data. The site's return undoes these.
     pub phases: BTreeSet<Phase>,
     /// Whether the evacuation is done and no return has begun. Outages of the evacuated parts of the site are then
     /// expected.
@@ -106,27 +106,27 @@ pub struct Evacuation {
     pub since_ms: u64,
 }
 
-/// A plan with its forecast.
+/// A site's evacuation or return plan, with the forecast of its effects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlanView")]
 pub struct PlanView {
-    /// The plan, with its steps and its report.
+    /// The site's move plan, with its steps and its report.
     #[serde(flatten)]
     pub plan: Plan,
-    /// What the plan is expected to do. Left out if the plan was refused before a forecast was made.
+    /// What the site's move plan is expected to do. Left out if the plan was refused before a forecast was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forecast: Option<Forecast>,
 }
 
-/// A scheduled window, with its next and its last run.
+/// A maintenance window of a site, with its next and its last run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WindowView {
-    /// The window as the operator has defined it.
+    /// The maintenance window as the operator has defined it.
     pub window: Window,
-    /// When the window opens next, in milliseconds since 1970.
+    /// When the maintenance window opens next, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ms: Option<u64>,
-    /// The id of the plan of the window's last run.
+    /// The id of the site move plan that the maintenance window last started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_plan: Option<u64>,
 }
@@ -141,13 +141,13 @@ pub struct SitesStatus {
     pub evacuation: Option<Evacuation>,
     /// The members that belong only to the evacuated site.
     pub evacuated_members: BTreeSet<MemberId>,
-    /// The plan that has begun and not ended.
+    /// The site move plan that has begun and not ended.
     pub plan: Option<Plan>,
-    /// The last runs of windows that were refused, missed or have failed.
+    /// The maintenance windows whose last run was refused, was missed or has failed.
     pub failed_runs: Vec<Plan>,
-    /// The resources that have no active instance, by name.
+    /// The site resources (such as databases) that have no active instance, by name.
     pub down_resources: Vec<(String, Alarm)>,
-    /// The resources that have a problem other than an outage, by name.
+    /// The site resources (such as databases) that have a problem other than an outage, by name.
     pub degraded_resources: Vec<(String, Alarm)>,
     /// The hooks that have run for the sites that are down.
     pub losses: Vec<(String, LossRecord)>,

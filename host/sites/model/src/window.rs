@@ -18,53 +18,53 @@ const MAX_DURATION_MS: u64 = 31 * 86_400_000;
 const MOST_REPEATED_MINUTES: usize = 180;
 const TIME_FORMATS: [&str; 2] = ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S"];
 
-/// What a window does.
+/// What a maintenance window does to its site.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum WindowAction {
-    /// Moves lines, masters and leadership.
+    /// Moves the site's DNS lines, database masters and Raft leadership to other sites.
     Evacuate,
-    /// Moves only the lines.
+    /// Moves only the site's DNS lines to other sites.
     Drain,
     /// Evacuates the site and returns it. If a step fails, the site returns at once.
     Drill,
 }
 
-/// A scheduled evacuation, drain or drill.
+/// A maintenance window: a scheduled evacuation of a site, a drain of only its DNS traffic, or a drill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteWindow")]
 pub struct Window {
-    /// The name of the window.
+    /// The name of the maintenance window.
     pub name: String,
-    /// The site that the window takes out of service.
+    /// The site that the maintenance window takes out of service.
     pub site: String,
-    /// What the window does to the site.
+    /// What the maintenance window does to the site.
     pub action: WindowAction,
     /// The site that takes over. If left out, the next by priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Whether the lines or the masters move first. If left out, `traffic-first`.
+    /// Whether the site's DNS lines or the masters move first. If left out, `traffic-first`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
-    /// The time of a window that opens once, such as `2031-03-09 02:00`. Give this or `cron`.
+    /// The time of a maintenance window that opens once, such as `2031-03-09 02:00`. Give this or `cron`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// The schedule of a window that repeats, in cron's five fields, such as `0 2 * * SUN`.
+    /// The schedule of a maintenance window that repeats, in cron's five fields, such as `0 2 * * SUN`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
     /// The IANA name of the time zone of `at` or `cron`, such as `Asia/Shanghai`.
     pub time_zone: String,
-    /// How long after the window opens the site returns: a second to 31 days. If left out, a drill returns at once, and
-    /// an evacuation or a drain waits for an operator.
+    /// How long after the maintenance window opens the site returns to service: a second to 31 days. If left out, a
+    /// drill returns at once, and an evacuation or a drain waits for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<u64>,
 }
 
 impl Window {
-    /// Validates the window's fields.
+    /// Validates the maintenance window's fields.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;
         self.request().check(&self.site, Direction::Evacuate)?;
@@ -83,7 +83,7 @@ impl Window {
         check_range("duration_ms", self.duration_ms, 1_000..=MAX_DURATION_MS)
     }
 
-    /// The request for the evacuation that the window starts.
+    /// The request for the evacuation that the maintenance window starts.
     pub fn request(&self) -> PlanRequest {
         PlanRequest {
             to: self.to.clone(),
@@ -94,7 +94,7 @@ impl Window {
         }
     }
 
-    /// When the window first opens after `after_ms`, if ever. Both times are in milliseconds since 1970.
+    /// When the maintenance window first opens after `after_ms`, if ever. Both times are in milliseconds since 1970.
     pub fn next_after(&self, after_ms: u64) -> Result<Option<u64>, SitesError> {
         let zone: Tz = self.time_zone.parse().map_err(|_| {
             SitesError::invalid(

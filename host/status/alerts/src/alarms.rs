@@ -18,9 +18,9 @@ const PAUSE_MAX_MS: u64 = 600_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AlarmOptions {
-    /// How long a condition must last before its alarm is sent, in milliseconds.
+    /// How long a problem must last before its alarm is sent, in milliseconds.
     pub hold_ms: u64,
-    /// The time between reminders of a condition that persists, in milliseconds; 0 for no reminders.
+    /// The time between reminders of a problem that persists, in milliseconds; 0 for no reminders.
     pub repeat_ms: u64,
 }
 
@@ -129,13 +129,13 @@ impl Alarms {
         open.map(|alarm| &alarm.condition)
     }
 
-    /// Whether the webhook was told of this condition, and not of its end.
+    /// Whether the webhook was told of this problem, and not of its end.
     pub fn has_told(&self, kind: &str, subject: &str) -> bool {
         let alarm = self.alarms.get(&(kind.to_owned(), subject.to_owned()));
         alarm.is_some_and(|it| it.told != Reported::No)
     }
 
-    /// Makes a condition's alarm due again, because there is new information about it.
+    /// Makes a problem's alarm due again, because there is new information about it.
     pub fn tell_again(&mut self, condition: &Condition) {
         if let Some(alarm) = self.alarms.get_mut(&identity(condition)) {
             alarm.condition.since_ms = condition.since_ms;
@@ -160,7 +160,7 @@ impl Alarms {
             if let Some(condition) = present.remove(identity) {
                 let before = std::mem::replace(&mut alarm.condition, condition.clone());
                 if was_open {
-                    // A condition that persists keeps its start time, whatever else changes.
+                    // A problem that persists keeps its start time, whatever else changes.
                     let since = &mut alarm.condition.since_ms;
                     *since = before.since_ms.min(*since);
                 }

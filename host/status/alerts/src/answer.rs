@@ -184,7 +184,7 @@ mod tests {
         let passing = [
             (Dingtalk, StatusCode::OK, r#"{"errcode":130101,"errmsg":"send too fast"}"#),
             (Feishu, StatusCode::OK, r#"{"code":11232,"msg":"frequency limited"}"#),
-            // The codes and statuses are documented; the texts are guesses.
+            // The services document these error codes and HTTP statuses; the error texts are guesses.
             (
                 Dingtalk,
                 StatusCode::OK,

@@ -13,30 +13,30 @@ use serde::{Deserialize, Serialize};
 pub struct Condition {
     /// The kind, as one word: `site-down`.
     pub kind: String,
-    /// What it concerns, for example the name of a site or a zone.
+    /// What the problem concerns, for example the name of a site or a zone.
     pub subject: String,
     /// A description, in one sentence.
     pub summary: String,
-    /// When it began, in milliseconds since 1970.
+    /// When the problem began, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
-/// Whether a condition is open or resolved.
+/// Whether the problem that a message reports still exists or is resolved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MessageState {
-    /// The condition is open.
+    /// The problem still exists.
     Firing,
-    /// The condition is resolved.
+    /// The problem has ended.
     Resolved,
 }
 
 /// A message that a condition is firing or resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
-    /// Whether the condition is open or resolved.
+    /// Whether the problem still exists or is resolved.
     pub state: MessageState,
-    /// The condition; a resolved one as it was last seen.
+    /// The problem that the message reports. A resolved problem is shown as it was last seen.
     pub condition: Condition,
     pub context: Context,
 }

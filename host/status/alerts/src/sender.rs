@@ -192,7 +192,7 @@ impl Sender {
         &self.inner.options
     }
 
-    /// The plugins that webhooks may have.
+    /// The installed plugins, which webhooks can use to deliver their messages.
     pub fn plugins(&self) -> Option<&Plugins> {
         self.notifiers.plugins.as_ref()
     }

@@ -71,7 +71,7 @@ pub struct WebhookView {
     /// The word `set` if the webhook has a signing secret or the password of a mail server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// The kinds of trouble that the webhook gets. If empty, all except `node-drained`.
+    /// The kinds of problem that the webhook gets. If empty, all except `node-drained`.
     pub kinds: BTreeSet<String>,
     /// The lowest severity of the alerts that the webhook gets. If left out, it gets all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -322,7 +322,7 @@ impl Webhook {
         Ok(webhook)
     }
 
-    /// Checks the webhook's kinds of trouble against the `known` ones, because a misspelt kind would never match.
+    /// Checks the webhook's kinds of problem against the `known` ones, because a misspelt kind would never match.
     pub fn check_kinds(&self, known: &[&str]) -> Result<(), WebhookError> {
         match self.kinds.iter().find(|it| !known.contains(&it.as_str())) {
             None => Ok(()),
@@ -343,7 +343,7 @@ impl Webhook {
         self.format != WebhookFormat::Heartbeat && (is_usual || self.kinds.contains(kind))
     }
 
-    /// Whether the webhook has no filter on the kinds of trouble.
+    /// Whether the webhook has no filter on the kinds of problem.
     pub fn wants_all(&self) -> bool {
         self.kinds.is_empty()
     }

@@ -1,4 +1,4 @@
-//! How long a site, a service, a line or a shard was up. Only changes of state are stored. No I/O.
+//! How long a site, a service, a DNS line or a shard was up. Only changes of state are stored. No I/O.
 
 use std::fmt::Write as _;
 
@@ -30,7 +30,7 @@ pub enum SubjectKind {
     Service,
     /// A site is down while its health check fails.
     Site,
-    /// A line is down while its clients can get the address of a site that is down for them.
+    /// An ISP line in DNS is down while its clients can get the address of a site that is down for them.
     Line,
     /// A shard is down while it takes no writes.
     Shard,
@@ -55,13 +55,14 @@ pub struct Subject(pub SubjectKind, pub String);
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "AvailabilityState")]
 pub enum Condition {
-    /// The subject was not observed: nothing checks it, it did not exist, or the group had no leader.
+    /// The site, service, line or shard was not observed: nothing checks it, it did not exist, or the group had no
+    /// leader.
     Unknown,
-    /// The subject serves its clients.
+    /// The site, service, line or shard serves its clients.
     Up,
-    /// The subject fails its clients.
+    /// The site, service, line or shard fails its clients.
     Down,
-    /// An operator has evacuated or drained the subject.
+    /// An operator has evacuated or drained the site, service, line or shard.
     Planned,
 }
 
@@ -72,7 +73,7 @@ impl Condition {
 /// The changes of availability of one service, site, line or shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
-    /// The subject's display name, if that differs from the name in its key.
+    /// The display name of the site, service, line or shard, if that differs from the name in its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) label: Option<String>,
     /// The changes as space-separated numbers, newest first, so that the last days can be read without the rest. Each
@@ -94,7 +95,8 @@ impl History {
         })
     }
 
-    /// Records that the subject has `condition` from `at_ms` on, and drops all later changes.
+    /// Records that the site, service, line or shard is in the state `condition` from `at_ms` on, and drops all later
+    /// changes.
     pub(crate) fn set(&mut self, at_ms: u64, condition: Condition) {
         let mut changes = Vec::from_iter(self.changes().skip_while(|it| it.0 >= at_ms));
         if changes.first().is_none_or(|it| it.1 != condition) {
@@ -112,8 +114,8 @@ impl History {
         }
     }
 
-    /// The periods up to now in which the subject's condition was known, oldest first. Covers at least the last `days`
-    /// days.
+    /// The periods up to now in which the state of the site, service, line or shard was known, oldest first. Covers at
+    /// least the last `days` days.
     pub(crate) fn spans(&self, gaps: &Gaps, days: u64, now_ms: u64) -> Vec<Span> {
         let (oldest_ms, mut recent) = (now_ms.saturating_sub(days * DAY_MS), Vec::new());
         for change in self.changes() {
@@ -196,8 +198,8 @@ impl Gaps {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AvailabilityShares")]
 pub struct Shares {
-    /// The uptime as a percentage of the time up or down, rounded down to three decimals. Null if the subject was
-    /// neither.
+    /// The uptime as a percentage of the time up or down, rounded down to three decimals. Null if no time in the period
+    /// counts as up or down.
     pub percent: Option<f64>,
     /// The time up, in milliseconds.
     pub up_ms: u64,
@@ -232,7 +234,7 @@ impl Shares {
     }
 }
 
-/// A time in which a subject was down, or out of service as planned.
+/// A time in which a site, service, line or shard was down, or out of service as planned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AvailabilityOutage")]
 pub struct Outage {
@@ -248,16 +250,16 @@ pub struct Outage {
 /// The availability of a service, a site, a line or a shard.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Availability {
-    /// The kind of the subject.
+    /// Whether this is the availability of a service, a site, a line or a shard.
     pub kind: SubjectKind,
-    /// The subject's name. For a shard, it has the form `shop/cart shard 0`.
+    /// The name of the service, site, line or shard. For a shard, it has the form `shop/cart shard 0`.
     pub name: String,
     /// The domain name of a service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
-    /// The subject's current state.
+    /// The current state of the service, site, line or shard.
     pub state: Condition,
-    /// Whether Portolan only watches the service or the shard now.
+    /// Whether the service or the shard is now in watch-only mode, in which Portolan observes it but changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
     /// The last 24 hours.
@@ -272,7 +274,7 @@ pub struct Availability {
     /// more. `d`: down for less. `p`: only a planned outage. `u`: up throughout. `o`: up as far as observed. `?`: not
     /// observed.
     pub days: String,
-    /// The subject's last 20 outages, the newest first.
+    /// The last 20 outages of the service, site, line or shard, the newest first.
     pub outages: Vec<Outage>,
 }
 

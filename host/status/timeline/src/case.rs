@@ -9,7 +9,7 @@ use crate::entry::bounded;
 use crate::incident::{Incident, IncidentStep, StepKind, may_have_lost};
 use crate::ledger::LineMove;
 
-/// How many steps of each kind an incident keeps.
+/// How many events of each kind (failure, action, loss, recovery) an incident keeps.
 const MAX_STEPS: usize = 30;
 /// Failures at one site or host that begin within this time of one another count as having one cause.
 const TOGETHER_MS: u64 = 30_000;
@@ -36,7 +36,7 @@ pub struct Effect {
     pub headline: Message,
     /// The headline for the end of the incident.
     pub all_clear: Message,
-    /// Further problems to list besides the failures themselves.
+    /// Further problems for the incident's list of what is still wrong, besides its failures.
     #[serde(skip)]
     pub wrong: Vec<Message>,
 }
@@ -47,7 +47,7 @@ pub struct Case {
     pub incident: Incident,
     /// Where the incident is: the site, in lower case, or else the host.
     pub place: String,
-    /// The pairs of trouble kind and affected thing under which webhooks were told of the incident, the current one
+    /// The pairs of problem kind and affected thing under which webhooks were told of the incident, the current one
     /// last. The pair changes when a deeper cause is found.
     pub announced_as: Vec<(TroubleKind, String)>,
     /// How many times the incident was announced.
@@ -75,8 +75,8 @@ pub struct Case {
     pub(crate) changed_ms: u64,
     /// When a failure has last ended.
     pub(crate) recovered_ms: u64,
-    /// For each move of a line between sites: the time of the move's latest entry in the incident, and the number of
-    /// services that this entry counts. Used to merge further services into the entry.
+    /// For each move of a DNS line between sites: the time of the move's latest entry in the incident, and the number
+    /// of services that this entry counts. Used to merge further services into the entry.
     moves: BTreeMap<String, (u64, usize)>,
 }
 
@@ -218,7 +218,7 @@ impl Case {
         before != (*services, known.len())
     }
 
-    /// The clusters and the resources that have taken no writes at some time.
+    /// The clusters and the site resources that have taken no writes at some time during the incident.
     pub fn databases(&self) -> BTreeSet<&str> {
         let marked = self
             .parts
@@ -270,8 +270,8 @@ impl Case {
         Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
-    /// Records in the incident that a line has moved to other sites. The services of one move arrive in batches, which
-    /// are merged into one entry. Only a move away from the failed site triggers an alert, because the incident's
+    /// Records in the incident that a DNS line has moved to other sites. The services of one move arrive in batches,
+    /// which are merged into one entry. Only a move away from the failed site triggers an alert, because the incident's
     /// closing message reports the move back.
     pub(crate) fn move_line(&mut self, moved: &LineMove, now_ms: u64) {
         let key = LineMove { services: 0, ..moved.clone() }.text().to_string();

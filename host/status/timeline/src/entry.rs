@@ -19,7 +19,7 @@ pub enum EntryKind {
     Incident,
     /// The health or the addresses of a site, or of a service there.
     Site,
-    /// A change of the sites that serve a line.
+    /// A change of the sites that serve an ISP line in DNS.
     Line,
     /// The records of a zone.
     Record,
@@ -27,7 +27,7 @@ pub enum EntryKind {
     Database,
     /// The group and its members.
     Member,
-    /// Evacuations, returns and their risks.
+    /// Evacuations and returns of sites, and the risks that forecasts find for sites.
     Plan,
     /// Plugins.
     Plugin,
@@ -55,7 +55,7 @@ impl EntryKind {
         Self::Change,
     ];
 
-    /// The kind of the timeline entries that report this kind of trouble.
+    /// The kind of the timeline entries that report this kind of problem.
     pub(crate) fn of(trouble: TroubleKind) -> Self {
         use TroubleKind::*;
         match trouble {
@@ -97,7 +97,7 @@ pub struct Entry {
     pub at_ms: u64,
     /// The part of the system that the entry is about.
     pub kind: EntryKind,
-    /// What has happened, in a word: the kind of an event or of a trouble, or `resolved` for the end of a trouble.
+    /// What has happened, in a word: the kind of an event or of a problem, or `resolved` for the end of a problem.
     pub event: String,
     /// What the entry is about, such as a zone, a cluster or a member. Empty if only the text names it.
     pub subject: String,

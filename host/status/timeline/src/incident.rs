@@ -4,7 +4,7 @@ use portolan_types::{Joined as _, Message, Severity, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How many actions, losses or troubles the summary of an incident names.
+/// How many actions, losses or problems the summary of an incident names.
 const NAMED: usize = 3;
 
 /// Failures with one cause, and what was done about them. Times are milliseconds since 1970.
@@ -12,11 +12,11 @@ const NAMED: usize = 3;
 pub struct Incident {
     /// The incident's number, from 1 on.
     pub number: u64,
-    /// The kind of the trouble that caused the incident.
+    /// The kind of the problem that caused the incident.
     pub kind: TroubleKind,
-    /// The subject of the trouble that caused the incident.
+    /// The thing, such as a site or a node, whose failure caused the incident.
     pub subject: String,
-    /// The message of the trouble that caused the incident.
+    /// The message of the problem that caused the incident.
     pub cause: Message,
     /// The impact on users at the incident's worst. Left out if a release before 0.4.0 recorded the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,7 +27,7 @@ pub struct Incident {
     /// Up to 100 of the services whose DNS answers pointed to a dead server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub service_names: Vec<String>,
-    /// Up to 100 clusters and resources that have failed over without a handover, and so may have lost writes.
+    /// Up to 100 clusters and site resources that have failed over without a handover, and so may have lost writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_over: Vec<String>,
     /// When the first thing to fail was last seen healthy.
@@ -44,7 +44,8 @@ pub struct Incident {
     /// When the last of the affected shards took writes again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable_ms: Option<u64>,
-    /// When the last failure ended. Left out while the incident lasts, and until lines have returned to their site.
+    /// When the last failure ended. Left out while the incident lasts, and until the DNS lines have returned to their
+    /// site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
     /// The number of services whose DNS answers pointed to a dead server.
@@ -89,7 +90,8 @@ pub enum StepKind {
     Later(portolan_types::LaterWord),
 }
 
-/// The step for a failover of a cluster or a resource in which the former master has not handed over.
+/// The incident's entry about possibly lost writes, for a failover of a cluster or a site resource in which the former
+/// master has not handed over.
 pub(crate) fn may_have_lost(name: &str) -> Message {
     message!("incident-may-have-lost", "{name} may have lost writes that had not been replicated")
 }

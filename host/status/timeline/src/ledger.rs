@@ -34,7 +34,7 @@ const MAX_NOTICES: usize = 50;
 const BATCH: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
-/// An automatic action that belongs to no incident.
+/// An automatic action of Portolan, such as moving a DNS line, that belongs to no incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
     pub at_ms: u64,
@@ -46,7 +46,7 @@ pub struct Notice {
 pub(crate) struct Head {
     last_entry: u64,
     last_incident: u64,
-    /// When anything was last recorded.
+    /// When anything was last recorded in the timeline.
     pub(crate) written_ms: u64,
     /// The members as last recorded in the timeline, each with whether it votes.
     members: BTreeMap<MemberId, bool>,
@@ -138,7 +138,7 @@ impl Ledger {
         self.now_ms
     }
 
-    /// When anything was last recorded; 0 if nothing ever was.
+    /// When anything was last recorded in the timeline; 0 if nothing ever was.
     pub fn written_ms(&self) -> u64 {
         self.head.written_ms
     }
@@ -150,7 +150,7 @@ impl Ledger {
         self.put(keys::entry(&entry), &entry);
     }
 
-    /// Notes the present members, and returns those that were noted before.
+    /// Stores the Raft group's current members for the timeline, and returns the members that were stored before.
     pub fn replace_members(
         &mut self,
         members: BTreeMap<MemberId, bool>,
@@ -170,7 +170,8 @@ impl Ledger {
         self.put(keys::copied(space, key), &Copied { created, position });
     }
 
-    /// Deletes the copy positions of the journals below `prefix` that no longer exist.
+    /// Deletes the positions up to which event logs were copied into the timeline, for the logs below `prefix` that no
+    /// longer exist.
     pub fn forget_deleted(&mut self, space: Space, prefix: &str) {
         let (own, state) = (keys::copied(space, prefix), &self.state);
         let source = |key: &str| format!("{prefix}{}", &key[own.len()..]);

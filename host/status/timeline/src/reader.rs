@@ -20,7 +20,7 @@ use crate::incident::Incident;
 use crate::keys::{self, SPACE};
 use crate::ledger::{Head, OpenTrouble, load};
 
-/// Subjects are ranked by their downtime in this many days.
+/// Services, sites, lines and shards are ranked by their downtime in this many days.
 const RANKED_DAYS: u64 = 30;
 
 /// Which entries are wanted.
@@ -79,23 +79,24 @@ pub struct IncidentPage {
 /// Whose availability is wanted.
 pub struct AvailabilityFilter<'a> {
     pub kind: Option<SubjectKind>,
-    /// Text that the subject's name must contain, ignoring case.
+    /// Text that the name of the service, site, line or shard must contain, ignoring case.
     pub find: &'a str,
-    /// The subject's whole name, ignoring case.
+    /// The whole name of the service, site, line or shard, ignoring case.
     pub name: Option<&'a str>,
     pub offset: usize,
     pub limit: usize,
     pub may_read: &'a dyn Fn(&Subject) -> bool,
 }
 
-/// The availability of some subjects.
+/// The availability of some services, sites, lines and shards.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct AvailabilityPage {
-    /// The subjects: first those that are down, and then by their downtime in the last 30 days.
+    /// The services, sites, lines and shards: first those that are down, and then by their downtime in the last 30
+    /// days.
     pub subjects: Vec<Availability>,
-    /// How many subjects match, on all pages.
+    /// How many services, sites, lines and shards match, on all pages.
     pub total: usize,
-    /// How many of the matching subjects are down now.
+    /// How many of the matching services, sites, lines and shards are down now.
     pub down: usize,
 }
 
@@ -144,7 +145,8 @@ impl Timeline {
         unfold(start, |mut follower| async move { Some((follower.next().await?, follower)) })
     }
 
-    /// The keys of the entries after a number, in the order of the numbers, and a watch for later ones.
+    /// The keys of the timeline entries whose sequence number is above `last`, in that order, and a store watch for
+    /// later entries.
     fn after(&self, member: &Member, last: u64) -> (VecDeque<(u64, String)>, Watch) {
         let rows = self.0.list(SPACE, keys::ENTRIES);
         let numbered =
@@ -195,7 +197,7 @@ impl Timeline {
         load::<Case>(&self.0, &keys::incident(number)).map(|it| it.incident)
     }
 
-    /// When a trouble began, if the leader has recorded it.
+    /// When a problem began, if the leader has recorded it.
     pub fn since_ms(&self, kind: TroubleKind, subject: &str) -> Option<u64> {
         load::<OpenTrouble>(&self.0, &keys::open(kind, subject)).map(|it| it.since_ms)
     }

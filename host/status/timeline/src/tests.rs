@@ -139,7 +139,8 @@ async fn nothing_is_written_while_nothing_changes() {
             leader.is_replaced();
         }
     }
-    // The second step announces the incident.
+    // Only the first two updates write: the first records the incident, and the second marks it as announced to
+    // webhooks.
     assert_eq!(writes, [true, true, false, false, false, false]);
 }
 

@@ -1,4 +1,4 @@
-//! The trait through which each domain of the daemon reports its troubles and warnings.
+//! The trait through which each subsystem of the daemon reports its problems and warnings.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -6,27 +6,27 @@ use std::time::Duration;
 use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 use tokio::time::timeout;
 
-/// The time limit for each domain. Clients give up after five seconds.
+/// The time limit for reading the status of each subsystem. Clients give up after five seconds.
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 
-/// A part of the daemon that can be in trouble.
+/// A subsystem of the daemon that reports its problems and warnings to the status.
 pub(crate) trait ConditionSource {
-    /// The name of this source, in the plural. If the source cannot be read, this is the subject of the trouble "… are
+    /// The name of this subsystem, in the plural. If its state cannot be read, the status reports the problem "NAME are
     /// not known".
     const SUBJECT: &'static str;
 
-    /// The data that the status shows for this source, besides its troubles.
+    /// The data that the status shows for this subsystem, besides its problems.
     type View;
 
-    /// Why the source cannot be read.
+    /// Why the subsystem's state cannot be read.
     type Error: Display;
 
-    /// Reads this source. Returns the data that the status shows for it, and its troubles and warnings. `member` is the
-    /// id of the local member.
+    /// Reads this subsystem's state. Returns the data that the status shows for it, and its problems and warnings.
+    /// `member` is the id of the local member.
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error>;
 }
 
-/// The troubles and warnings of one or more sources.
+/// The problems and warnings of one or more subsystems.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) troubles: Vec<Trouble>,
@@ -35,8 +35,8 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    /// Reads a source's status data, troubles and warnings. If the read fails or times out, returns no data and one
-    /// trouble that reports the failure.
+    /// Reads a subsystem's status data, problems and warnings. If the read fails or times out, returns no data and one
+    /// problem that reports the failure.
     pub(crate) async fn of<S: ConditionSource>(
         source: &S,
         member: MemberId,
@@ -59,8 +59,7 @@ impl Conditions {
         (None, Self::from_iter([unknown]))
     }
 
-    /// Merges in the troubles and warnings of another source, and returns the data that the status shows for that
-    /// source.
+    /// Merges in the problems and warnings of another subsystem, and returns the data that the status shows for it.
     pub(crate) fn add<V>(&mut self, (view, other): (V, Self)) -> V {
         self.troubles.extend(other.troubles);
         self.warnings.extend(other.warnings);
@@ -78,7 +77,7 @@ impl FromIterator<Trouble> for Conditions {
 mod tests {
     use super::*;
 
-    /// A source that answers after this many seconds, with this result.
+    /// A fake subsystem that reports its status after this many seconds, with this result.
     struct Slow(u64, Result<(), &'static str>);
 
     impl ConditionSource for Slow {

@@ -1,5 +1,5 @@
-//! The conditions of each domain: a [`ConditionSource`](crate::conditions::ConditionSource) reads its state, and pure
-//! functions find the troubles in it.
+//! The problems of each subsystem: a [`ConditionSource`](crate::conditions::ConditionSource) reads its state, and pure
+//! functions find the problems in it.
 
 mod backups;
 pub(crate) mod certificate;

@@ -1,4 +1,4 @@
-//! Suppresses troubles for outages that are expected because their site is evacuated.
+//! Suppresses problem reports for outages that are expected because their site is evacuated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub(crate) fn evacuated_members(sites: &SitesStatus) -> BTreeSet<MemberId> {
     }
 }
 
-/// Removes the outage troubles of the given members. Troubles with their disks, certificates and plugins stay.
+/// Removes the reports that the given members are down. Problems with their disks, certificates and plugins stay.
 pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<MemberId>) {
     use TroubleKind::{MemberBehind, MemberNotReady, MemberSilent};
     troubles.retain(|it| {
@@ -28,8 +28,8 @@ pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<Me
     });
 }
 
-/// Removes the outage troubles of members at an evacuated site, and returns those members. If the group has no quorum,
-/// nothing is removed, because those members are then needed.
+/// Removes the reports that members at an evacuated site are down, and returns those members. If the group has no
+/// quorum, nothing is removed, because those members are then needed.
 pub(crate) fn silence_group(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,

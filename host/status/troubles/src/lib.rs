@@ -1,6 +1,6 @@
 //! The status of the whole system: collects troubles and reports them through the API, metrics and webhooks.
 //!
-//! Each domain reports its conditions through one trait (`conditions`, implemented in `domains`). The
+//! Each subsystem reports its problems through one trait (`conditions`, implemented in `domains`). The
 //! [`StatusMonitor`] collects them for `GET /api/v1/status`, the metrics and the webhooks, so all three agree.
 //!
 //! * `report`: what a member knows about itself, and tells the others.

@@ -1,4 +1,4 @@
-//! Collects the conditions of all domains: on request, and at regular intervals for metrics and webhooks.
+//! Collects the problems of all subsystems: on request, and at regular intervals for metrics and webhooks.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,13 +33,13 @@ use crate::status::{GroupStatus, Status};
 use crate::webhooks::Webhooks;
 use crate::{expected, site_alarms};
 
-/// How often a member looks for troubles.
+/// How often a member checks the system for problems.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest interval between checks for troubles. Each check by the leader queries every node, so the interval grows
 /// with the number of nodes.
 const LONGEST_WATCH_INTERVAL: Duration = Duration::from_secs(15);
-/// The average rate at which the leader queries nodes for troubles. It sets the watch interval, within that interval's
-/// bounds.
+/// The average rate at which the leader queries nodes for problems. It sets the interval between such checks, within
+/// that interval's bounds.
 const NODES_PER_SECOND: usize = 200;
 /// How often the leader checks whether a webhook has a message due.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(2);
@@ -49,7 +49,7 @@ const WORKER: &str = "steering/webhooks";
 /// The topic of the peer request that asks the leader for the lag of a cluster's replicas.
 const LAGS: &str = "shards/lags";
 
-/// The parts of the daemon that can be in trouble.
+/// The parts of the daemon whose problems the status reports.
 pub struct Domains {
     /// This daemon's member of the Raft group.
     pub member: Member,
@@ -79,8 +79,8 @@ pub struct StatusMonitor {
     notifier: Notifier,
     recorder: Recorder,
     onsets: Mutex<Onsets>,
-    /// The troubles that have persisted long enough to be sent to webhooks. `None` until this member leads and has read
-    /// all domains.
+    /// The problems that have persisted long enough to be sent to webhooks. `None` until this member leads and has read
+    /// all subsystems.
     lasting: Mutex<Option<Arc<[Trouble]>>>,
 }
 
@@ -106,7 +106,7 @@ impl StatusMonitor {
         }))
     }
 
-    /// Reads all members and domains concurrently.
+    /// Reads the status of all members and all subsystems concurrently.
     pub async fn status(&self) -> Status {
         let member = &self.domains.member;
         let dns = Dns(&self.domains.steering, member);
@@ -126,7 +126,7 @@ impl StatusMonitor {
         status
     }
 
-    /// Sets the start time of each trouble. Returns the current time in milliseconds.
+    /// Sets the start time of each reported problem. Returns the current time in milliseconds.
     async fn date(&self, troubles: &mut [Trouble]) -> u64 {
         let (timeline, now_ms) = (Timeline::of(&self.domains.member).await.ok(), now_ms());
         let recorded = |it: &Trouble| timeline.as_ref()?.since_ms(it.kind, &it.subject);
@@ -154,7 +154,7 @@ impl StatusMonitor {
         }
     }
 
-    /// The status of the Raft group, without the other domains.
+    /// The status of the Raft group, without the other subsystems.
     pub async fn group(&self) -> GroupStatus {
         let (own, reports) = tokio::join!(Report::own(&self.domains), self.reports());
         GroupStatus::new(&own, &reports)
@@ -198,7 +198,8 @@ impl StatusMonitor {
                 interval = watch_interval(status.node_count());
                 self.gauges.set(&status.troubles);
                 self.member_gauges.set(id, Some(&status));
-                // Update only from a complete status: a domain that could not be read may still be in trouble.
+                // Update the known problems only from a complete status: a subsystem that could not be read may still
+                // have its problems.
                 if status.is_complete() {
                     *self.lasting.lock() = Some(onsets::lasting(&status.troubles, now_ms()).into());
                 }
@@ -211,9 +212,9 @@ impl StatusMonitor {
         }
     }
 
-    /// The troubles that a follower counts in its gauges. A follower at an evacuated site omits its own outage, because
-    /// when cut off it cannot tell whether the group still has a quorum. The other members report that outage if it
-    /// matters.
+    /// The problems that a Raft follower counts in its Prometheus gauges. A follower at an evacuated site omits its own
+    /// outage, because when cut off it cannot tell whether the group still has a quorum. The other members report that
+    /// outage if it matters.
     async fn own_troubles(&self) -> Vec<Trouble> {
         let mut troubles = group::own(&Report::own(&self.domains).await);
         if let (Some(sites), _) =

@@ -14,7 +14,7 @@ pub(crate) const LASTS_MS: u64 = 15_000;
 /// and begun again.
 const REMEMBERED_MS: u64 = 30_000;
 
-/// Whether troubles of this kind have already passed a confirmation delay, in DNS steering or in `site_alarms`.
+/// Whether problems of this kind have already passed a confirmation delay, in DNS steering or in `site_alarms`.
 /// Webhooks get such troubles without a further delay.
 pub(crate) fn is_confirmed(kind: &str) -> bool {
     TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
@@ -29,8 +29,8 @@ pub(crate) fn is_of_sites(kind: &str) -> bool {
 pub(crate) struct Onsets(BTreeMap<(TroubleKind, String), (u64, u64)>);
 
 impl Onsets {
-    /// Sets each trouble's start to the earliest known time: the trouble's own, the `recorded` one, or when this member
-    /// first saw it.
+    /// Sets each problem's start to the earliest known time: the one that the problem carries, the one `recorded` in
+    /// the timeline, or when this member first saw it.
     pub(crate) fn date(
         &mut self,
         troubles: &mut [Trouble],
@@ -47,13 +47,13 @@ impl Onsets {
         }
     }
 
-    /// Forgets the troubles last seen before `now_ms`. Call it only after reading all domains at that time.
+    /// Forgets the problems last seen before `now_ms`. Call it only after reading all subsystems at that time.
     pub(crate) fn forget_before(&mut self, now_ms: u64) {
         self.0.retain(|_, (_, last_ms)| *last_ms >= now_ms);
     }
 }
 
-/// The troubles that have lasted long enough, one for each kind and subject.
+/// The problems that have lasted long enough to be reported, one for each kind and affected thing.
 pub(crate) fn lasting(troubles: &[Trouble], now_ms: u64) -> Vec<Trouble> {
     let has_lasted =
         |it: &&Trouble| it.since_ms.is_some_and(|since| age_ms(since, now_ms) >= LASTS_MS);

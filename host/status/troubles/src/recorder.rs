@@ -1,7 +1,8 @@
 //! Records the timeline on the leader. Twice a second it passes the observed changes to a [`Ledger`] and stores the
 //! resulting writes.
 //!
-//! The recorder runs independently of the controllers, which never wait for it. Each submodule watches one source:
+//! The timeline's recorder runs independently of the controllers, which never wait for it. Each submodule watches one
+//! source:
 //!
 //! * `members`, `resources`, `shards`, `sites`: which of these are failing, and since when.
 //! * `services`: how long clients get the address of a dead server, which is until the name servers give a new answer
@@ -46,16 +47,16 @@ use self::shards::Shards;
 use self::sites::Sites;
 use crate::monitor::Domains;
 
-/// The shortest pause between two recording steps. A slow step is followed by a longer pause, to leave most of the CPU
-/// to failovers.
+/// The shortest pause between two updates of the timeline. A slow update is followed by a longer pause, to leave most
+/// of the CPU to failovers.
 const INTERVAL: Duration = Duration::from_millis(500);
 const REST_FACTOR: u32 = 3;
-/// The leader stops recording when no majority has answered it for this many milliseconds.
+/// The leader stops recording the timeline when no majority has answered it for this many milliseconds.
 const QUORUM_MS: u64 = 3_000;
 /// A leader change of up to this many milliseconds leaves no gap in the timeline, because the voters' health checks
 /// cover it.
 const BRIDGED_MS: u64 = 5_000;
-/// How long the notifier waits for the recorder's next step.
+/// How long the webhook notifier waits for the next update of the timeline.
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
 /// Trouble kinds that the timeline recorder does not copy from the status, because it detects them sooner itself or
@@ -78,8 +79,8 @@ pub(crate) struct Recorder {
     bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
 }
 
-/// The state that the leader keeps between recording steps. After a failed write it is dropped and rebuilt from the
-/// store.
+/// The state that the leader keeps between updates of the timeline. After a failed write it is dropped and rebuilt from
+/// the store.
 struct Recording {
     ledger: Ledger,
     members: Members,
@@ -112,8 +113,8 @@ impl Recorder {
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
     }
 
-    /// Returns the incidents as of a recording step that begins after this call, or the latest ones if that wait times
-    /// out.
+    /// Returns the incidents as of an update of the timeline that begins after this call, or the latest ones if that
+    /// wait times out.
     pub(crate) async fn bulletin(&self) -> Arc<Bulletin> {
         let (asked, mut steps) = (Instant::now(), self.bulletin.subscribe());
         let _ = timeout(STEP_WITHIN, steps.wait_for(|(began, _)| *began >= asked)).await;
@@ -182,8 +183,8 @@ impl Recorder {
         }
     }
 
-    /// Begins a recording step. Reuses the previous step's state if it is still valid, and otherwise reloads it from
-    /// the store.
+    /// Begins an update of the timeline. Reuses the previous update's state if it is still valid, and otherwise reloads
+    /// it from the store.
     async fn advance(
         &self,
         domains: &Domains,
@@ -195,8 +196,8 @@ impl Recorder {
             Some(mut current) => {
                 let before_ms = current.ledger.now_ms();
                 current.ledger.advance(state, clock_ms);
-                // A long pause since the previous recording step means that the clock jumped ahead or this process was
-                // suspended.
+                // A long pause since the previous update of the timeline means that the clock jumped ahead or this
+                // process was suspended.
                 let has_gap = clock_ms > before_ms + SHORT_GAP_MS;
                 if has_gap {
                     current.ledger.add_gap(before_ms);
@@ -307,7 +308,7 @@ impl Recording {
     }
 }
 
-/// Commits the ledger's pending writes. Returns whether there were any.
+/// Commits the in-memory timeline's pending writes. Returns whether there were any.
 async fn store(ledger: &mut Ledger, member: &Member) -> Result<bool, Error> {
     let (before, mut guard) = (ledger.revision(), None);
     for txn in ledger.take_writes() {

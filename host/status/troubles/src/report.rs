@@ -48,7 +48,7 @@ pub struct Report {
     /// The leader's workers that run on this member.
     #[serde(default)]
     pub(crate) workers: Vec<WorkerView>,
-    /// The troubles that the member has found on its own machine.
+    /// The problems that the member has found on its own machine.
     #[serde(default)]
     pub(crate) troubles: Vec<Trouble>,
     /// Warnings about the member's settings that are in effect but may be unintended.

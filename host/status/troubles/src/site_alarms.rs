@@ -14,21 +14,23 @@ use crate::onsets::LASTS_MS;
 /// An evacuation or return plan is reported for at least this many milliseconds, so that the notifier's periodic check
 /// cannot miss a quick plan.
 const SHORTEST_PLAN_MS: u64 = 10_000;
-/// The time limit for reading the alarms of sites, so that they do not delay the alarms of other domains.
+/// The time limit for reading the alarms of sites, so that they do not delay the alarms of other subsystems.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct SiteAlarm {
     pub(crate) trouble: Trouble,
-    /// The last revision at which the trouble existed. It is not sent to webhooks that were added later.
+    /// The last store revision at which the site's problem existed. It is not sent to webhooks that were added later.
     pub(crate) until: Revision,
-    /// All risks of the trouble's site. `None` if the site has more risks than the status lists.
+    /// Everything that would not recover from the loss of the site that this alarm is about. `None` if the site has
+    /// more such risks than the status lists.
     pub(crate) risks: Option<Vec<Risk>>,
 }
 
-/// The troubles and notices of sites that are due for webhooks. `None` if they cannot be read.
+/// The problems and notices of whole sites that are due to be sent to webhooks. `None` if they cannot be read.
 pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
     let reading = async {
-        // Read the status before the plans, so that a plan that ends in between appears in at least one of them.
+        // Read the sites' status before their move plans, so that a plan that ends in between appears in at least one
+        // of them.
         let status = sites.status().await.ok()?;
         let plans = sites.plans.latest().await.ok()?;
         Some(due(&status, &plans, now_ms()))

@@ -27,8 +27,8 @@ pub struct Status {
     pub ok: bool,
     /// What needs an operator's attention.
     pub troubles: Vec<Trouble>,
-    /// Warnings that are not troubles yet, such as node settings that risk data loss, or questionable entries in lines
-    /// files.
+    /// Warnings that are not problems yet, such as node settings that risk data loss, or questionable entries in the
+    /// files that assign networks to ISP lines.
     #[serde(default)]
     pub warnings: Vec<Message>,
     /// The Raft group.
@@ -41,7 +41,7 @@ pub struct Status {
     pub zones: Option<Vec<ZoneStatus>>,
     /// The database clusters, keyed by `namespace/cluster`.
     pub clusters: Option<BTreeMap<String, ClusterView>>,
-    /// The last events of sites and lines.
+    /// The latest DNS steering events, which concern sites and ISP lines.
     pub events: Option<Vec<SteeringEvent>>,
     /// The members whose outage is expected, for the metrics.
     #[serde(skip)]
@@ -76,7 +76,7 @@ pub struct WorkerStatus {
 }
 
 impl Status {
-    /// Puts together the reports of the members, and the views and conditions of DNS, clusters and whole sites.
+    /// Puts together the reports of the members, and the status data and problems of DNS, clusters and whole sites.
     pub(crate) fn new(
         own: &Report,
         reports: &Reports,

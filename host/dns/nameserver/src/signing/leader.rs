@@ -23,7 +23,7 @@ use crate::documents::{SetDocument, ZoneDocument, sets_of, zone_key};
 
 /// How many parents are asked at the same time.
 const AT_ONCE: usize = 8;
-/// A zone in the phase `secure` is checked only once in this many intervals.
+/// A zone whose DNSSEC setup is complete (phase `secure`) is checked only once in this many polling intervals.
 const WHEN_SECURE: u32 = 10;
 /// The pause after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
@@ -73,7 +73,8 @@ impl ZoneSigning {
         if due.is_empty() {
             return Ok(());
         }
-        // Ask the members only after reading the keys, so that any member that responds has at least these keys.
+        // Ask the members whether they can sign only after reading the zones' DNSSEC keys, so that any member that
+        // responds has at least these keys.
         let members = self.ask_members().await;
         for some in due.chunks(AT_ONCE) {
             let steps = some.iter().map(|(zone, keys)| self.step(zone, keys, &members));
@@ -132,7 +133,7 @@ impl ZoneSigning {
         Ok((revision, Instant::now() + pause))
     }
 
-    /// The time until the next check of a zone that has stayed in its phase.
+    /// The time until the next check of a zone whose DNSSEC signing phase has not changed.
     fn pause(&self, keys: &ZoneKeys, now_ms: u64) -> Duration {
         match keys.until_ms().filter(|until| *until > now_ms) {
             Some(until) => self.interval.min(Duration::from_millis(until - now_ms)),
@@ -141,7 +142,8 @@ impl ZoneSigning {
         }
     }
 
-    /// The longest TTL of the zone's records on all lines. The SOA's TTL is included, and also bounds that of denials.
+    /// The longest TTL of the zone's records on all ISP lines. The SOA's TTL is included, and also bounds that of
+    /// denials.
     async fn longest_ttl(&self, zone: &ZoneName) -> Result<u32, DocumentError> {
         let own = self.documents.load::<ZoneDocument>(&zone_key(zone), Stale).await?;
         let sets = self.member.scan(Space::Steering, Scan::prefix(sets_of(zone)), Stale).await?;

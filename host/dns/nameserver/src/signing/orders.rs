@@ -51,7 +51,7 @@ impl ZoneSigning {
         signing
     }
 
-    /// A copy that reads and writes the store through another member handle.
+    /// A copy of this manager of DNSSEC keys that reads and writes the store through the handle `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }

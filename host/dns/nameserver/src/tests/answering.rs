@@ -111,7 +111,7 @@ fn existing_records_are_answered() {
         ("example.com. ANY", &[&soa]),
         ("www.example.com. ANY", &["www.example.com. 300 A 192.0.2.80"]),
         ("alias.example.com. ANY", &["alias.example.com. 300 CNAME www.example.com."]),
-        // The delegated zone answers for itself.
+        // The child zone is served here too, so it answers for its own names.
         ("www.child.example.com. A", &["www.child.example.com. 300 A 192.0.2.120"]),
     ];
     for (question, answers) in cases {
@@ -165,7 +165,7 @@ fn clients_own_line_takes_precedence_over_default() {
             false,
         ),
         ("ct.example.com. A@CT", &["ct.example.com. 300 A 192.0.2.82"], false),
-        // The name exists, but has no records for these clients.
+        // The name exists, but has no records for clients on ISP lines other than CT.
         ("ct.example.com. A", &[], true),
         ("ct.example.com. A@CU", &[], true),
         // No client sees a CNAME beside other records.

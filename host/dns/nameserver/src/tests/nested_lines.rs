@@ -1,4 +1,4 @@
-//! Tests that clients get the records of the nearest line that contains them.
+//! Tests that clients get the records of the most specific ISP line that contains them.
 
 use hickory_proto::rr::{Name, RecordType};
 use portolan_dns::LineCode;
@@ -7,7 +7,7 @@ use super::fixtures::add_zone;
 use crate::catalog::Catalog;
 use crate::zone::Found;
 
-/// The contents that a client on a line sees at `www`, of all types.
+/// The contents that a client on an ISP line sees at `www`, of all types.
 fn seen(sets: &[&str], line: &str) -> String {
     let mut catalog = Catalog::default();
     add_zone(&mut catalog, "example.com", sets);

@@ -48,7 +48,7 @@ fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
 async fn local_provider_passes_the_conformance_suite() {
     let rig = Rig::start().await;
     let provider = rig.local();
-    // The zone exists once a binding has used it.
+    // Read once to create the zone, which exists only after a provider has used it.
     provider.read(&zone(), None, None).await.unwrap();
     suite::run(provider.as_ref(), &zone()).await.unwrap();
 }
@@ -69,7 +69,7 @@ async fn first_read_creates_the_zone_and_nothing_is_written_without_a_change() {
     assert_eq!(provider.apply(&zone(), &[nothing]).await.unwrap(), [Ok(Outcome::Already)]);
     assert_eq!(revision(&rig).await, quiet);
 
-    // Each transaction makes one new serial. Changed settings are a change too.
+    // Each transaction raises the zone's serial by one, and so does a change of the provider's settings.
     rig.create(&["www A 192.0.2.1", "www TXT x"]).await;
     assert_eq!(serial(&rig).await, Some(first + 1));
     assert_eq!(rig.create(&["www A 192.0.2.1"]).await, [Ok(Outcome::Already)]);
@@ -118,7 +118,7 @@ async fn each_change_has_its_own_result() {
         let error = result.as_ref().unwrap_err().to_string();
         assert!(error.contains(words), "{}: {error}", set.key);
     }
-    // On different lines, a CNAME and other records do not conflict.
+    // On different ISP lines, a CNAME and other records do not conflict.
     assert_eq!(rig.create(&["www CNAME@CT a.example.com"]).await, [Ok(Outcome::Applied)]);
 }
 

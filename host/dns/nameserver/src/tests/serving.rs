@@ -245,7 +245,8 @@ async fn zone_is_transferred_only_to_allowed_clients() {
         messages += 1;
     }
     assert!(messages > 1);
-    // The transfer has two SOAs, an NS, `www`, two values of `w`, and the hosts. It has nothing of the line CT.
+    // The zone transfer has two SOAs, an NS, `www`, two values of `w`, and 2,000 hosts. It has no record of the ISP
+    // line CT.
     assert_eq!(records.len(), 2 + 1 + 1 + 2 + 2_000);
     assert_eq!(records.first(), records.last());
     assert!(!shown(&records).iter().any(|record| record.ends_with("192.0.2.2")));

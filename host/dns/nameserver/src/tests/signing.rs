@@ -107,7 +107,7 @@ fn each_kind_of_answer_has_its_signatures_and_its_proof() {
         ("x.y.any.", A, "A RRSIG", ""),
         ("", DNSKEY, "DNSKEY RRSIG", ""),
         ("", CDS, "", "SOA RRSIG NSEC[2, 6, 48, 60] RRSIG"),
-        // The NSEC record also lists types that exist only on another line, except the type that was queried.
+        // The NSEC record also lists types that exist only on another ISP line, except the type that was queried.
         ("www.", MX, "", "SOA RRSIG NSEC[1, 28] RRSIG"),
         ("www.", AAAA, "", "SOA RRSIG NSEC[1] RRSIG"),
         ("mixed.", A, "", "SOA RRSIG NSEC[16, 28] RRSIG"),

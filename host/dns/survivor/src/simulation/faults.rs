@@ -11,10 +11,11 @@ use crate::Quorum;
 const TROUBLE: u64 = 40 * INTERVAL;
 /// How long recovery may take after the faults have ended.
 const RECOVERY: u64 = 40 * INTERVAL;
-/// A member whose provider calls are slow occasionally loses its lease, and with it its lines. It must have them back
-/// within this time.
+/// A member whose provider calls are slow occasionally fails to renew its heartbeat in time, and so loses the right to
+/// serve its DNS lines. It must have them back within this time.
 const HELD_AGAIN: u64 = 4 * INTERVAL;
-/// The length of the last part of the recovery, in which no line may move.
+/// The length of the simulation's final period, after the faults have ended, in which no DNS line may move to another
+/// site.
 const CALM: u64 = 8 * INTERVAL;
 
 impl Simulator {
@@ -196,7 +197,7 @@ impl Simulator {
         }
     }
 
-    /// Checks that every line ends up at the right site, and that nothing moves any more.
+    /// Checks that every DNS line ends up at the right site, and that nothing moves any more.
     pub(crate) fn check_end(&mut self) {
         for line in 0..self.setup.lines.len() {
             let owner = *self.provider.records[line].now();

@@ -7,7 +7,7 @@ use super::setup::{INTERVAL, Setup};
 use super::simulator::{Link, Site};
 use crate::Quorum;
 
-/// How long a line may still point elsewhere after its regular site has recovered.
+/// How long a DNS line may still point elsewhere after its regular site has recovered.
 pub(crate) const GRACE: u64 = 14 * INTERVAL;
 
 pub(crate) struct InvariantChecker {
@@ -22,12 +22,12 @@ pub(crate) struct InvariantChecker {
     /// For each observing site and each other site, the last time at which the observer did not find that site's
     /// service up.
     unseen: Vec<Vec<u64>>,
-    /// The site that each line pointed to at the last check.
+    /// The site that each DNS line's record pointed to at the last check.
     pointed: Vec<usize>,
     pub(crate) takeovers: usize,
     pub(crate) group_moves: usize,
     pub(crate) returns: usize,
-    /// The longest time that a recovered home site waited to get its line back.
+    /// The longest time that a recovered site waited to get its own DNS line back.
     pub(crate) longest_wait: u64,
 }
 

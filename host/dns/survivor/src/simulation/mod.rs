@@ -105,8 +105,8 @@ fn whatever_happens_lines_have_one_owner_and_come_home() {
     assert!(!many || !idle, "nothing much happened: {sum:?}");
 }
 
-/// If provider calls take longer than the protocol assumes, two sites may hold one line for a while. That must end once
-/// calls are fast enough again.
+/// If provider calls take longer than the protocol assumes, two sites may both claim to serve one DNS line for a while.
+/// That must end once calls are fast enough again.
 #[test]
 fn calls_that_take_longer_than_promised_do_no_lasting_harm() {
     let (_, failures) = run_all(seeds(SEEDS / 10), 6);

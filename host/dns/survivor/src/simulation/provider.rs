@@ -58,7 +58,8 @@ pub(crate) enum Write {
         /// Whether the site itself sent the write, and not an attacker.
         own: bool,
     },
-    /// Record changes. Each is a line, the site that its record is expected to point to, and the site to point it to.
+    /// Record changes. Each is a DNS line, the site that its record is expected to point to, and the site to point it
+    /// to.
     Records(Vec<(usize, usize, usize)>),
 }
 

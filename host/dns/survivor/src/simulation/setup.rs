@@ -17,9 +17,9 @@ pub(crate) const INTERVAL: u64 = 30_000;
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
     pub(crate) sites: Vec<SiteName>,
-    /// The rules of the lines, sorted by key as in a plan.
+    /// The failover rule of each DNS line, sorted by key as in `ProtocolPlan`.
     pub(crate) lines: Vec<LineRule>,
-    /// For each line, the indexes of its home site and then of the sites that can take it over.
+    /// For each DNS line, the indexes of its regular site and then of the sites that can take it over.
     pub(crate) orders: Vec<Vec<usize>>,
     pub(crate) flight: u64,
     pub(crate) settle: u64,

@@ -84,7 +84,7 @@ pub(crate) struct Simulator {
     /// The factor by which calls and reads may exceed the times that the protocol assumes.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<SurvivorAction>,
-    /// How long an attempt takes to add a site's actions without a quorum to the group's history.
+    /// How long it takes the simulated group to store the actions that a site took while there was no quorum.
     pub(crate) merge_time: u64,
     group_floor: u64,
     /// The heartbeat TXT records that were written earlier, for replay attacks.
@@ -287,7 +287,7 @@ impl Simulator {
         self.step(at, Input::Verdicts(verdicts));
     }
 
-    /// Simulates the group in its simplest form: the leader points each line to its first healthy site.
+    /// Simulates the group in its simplest form: the leader points each DNS line to its first healthy site.
     fn lead(&mut self) {
         let leader = (0..self.sites.len()).find(|&at| self.quorum(at).stands());
         let Some(at) = leader else { return };
@@ -321,7 +321,8 @@ impl Simulator {
         }
     }
 
-    /// Sends a call of a member, unless it is too late or the member has been restarted.
+    /// Sends a member's call to the simulated DNS provider, unless its deadline has passed or the member has been
+    /// restarted.
     fn send(&mut self, at: usize, life: u32, order: Order) {
         if self.sites[at].life != life {
             return;

@@ -95,7 +95,8 @@ impl Credentials<'_> {
         })
     }
 
-    /// The credential that a call names. Fails if that credential is for another origin than the call's URL.
+    /// The credential that a hook's HTTP call names. Fails if that credential is for another origin than the call's
+    /// URL.
     pub(crate) async fn of(&self, call: &HookCall) -> Result<Option<Credential>, SitesError> {
         let Some(name) = &call.credential else {
             return Ok(None);
@@ -115,7 +116,7 @@ impl Credentials<'_> {
         Err(SitesError::invalid("call.credential", refusal))
     }
 
-    /// Creates or replaces a credential. Plans that are under way use the new value.
+    /// Creates or replaces a credential. Site evacuations and returns that are under way use the new value.
     pub async fn set(
         &self,
         credential: Credential,

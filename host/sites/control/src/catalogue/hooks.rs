@@ -1,4 +1,4 @@
-//! Hooks: steps that an operator adds to the plans of sites.
+//! Hooks: steps that an operator adds to the plans that evacuate or return a site.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Revision;
@@ -15,11 +15,11 @@ impl NamedDocument for Hook {
     const KIND: &'static str = "hook";
 }
 
-/// The hooks of all sites. A plan keeps its hooks as they were when it was made.
+/// The hooks of all sites. A site's move plan keeps its hooks as they were when it was made.
 pub struct Hooks<'a>(&'a Sites);
 
 impl Sites {
-    /// The hooks, which are steps that operators add to plans.
+    /// The hooks, which are steps that operators add to the plans that evacuate or return a site.
     pub fn hooks(&self) -> Hooks<'_> {
         Hooks(self)
     }
@@ -57,8 +57,8 @@ impl Hooks<'_> {
         put(&self.0.store, &hook.name, if_match, make).await
     }
 
-    /// Sends a hook's request, unless the hook is watch-only. The mode is read from the stored hook, because a plan has
-    /// its own older copy.
+    /// Sends a hook's request, unless the hook is set to watch-only, which forbids calling it. That setting is read
+    /// from the stored hook, because a site's move plan has its own older copy.
     pub(crate) async fn send(
         &self,
         hook: &Hook,

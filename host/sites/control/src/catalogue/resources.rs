@@ -1,4 +1,5 @@
-//! Site resources, as operators define them. Their secrets are encrypted with the cluster key.
+//! Site resources (databases and the like that a plugin moves with a site), as operators define them. Their secrets are
+//! encrypted with the cluster key.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +23,14 @@ use crate::resources::{bind, states};
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
-/// The secret values of a resource, by the path of their field.
+/// The secret values of a site resource (such as a database), by the path of their field.
 type SecretValues = BTreeMap<String, Zeroizing<String>>;
 
-/// A stored resource, with the placeholder [`SET`] in place of each secret.
+/// A stored site resource (such as a database), with the placeholder [`SET`] in place of each secret.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SealedResource {
     pub(crate) resource: SiteResource,
-    /// All secrets of the resource as one JSON object, encrypted with the cluster key.
+    /// All secrets of the site resource as one JSON object, encrypted with the cluster key.
     sealed_secrets: String,
 }
 
@@ -64,7 +65,7 @@ impl SealedResource {
         Ok(Self { resource, sealed_secrets: STANDARD.encode(sealed) })
     }
 
-    /// The resource with its decrypted secrets, which must never appear in a reply.
+    /// The site resource's definition with its decrypted secrets, which must never appear in a reply.
     pub(crate) fn open(&self, store: &SiteStore) -> Result<SiteResource, SitesError> {
         let (key, mut resource) = (Credentials(store).key()?, self.resource.clone());
         let name = &self.resource.name;
@@ -87,7 +88,7 @@ impl SealedResource {
     }
 }
 
-/// Lists, changes and moves site resources.
+/// Lists, changes and moves site resources: databases and the like that a plugin moves with a site.
 pub struct Resources<'a>(&'a Sites);
 
 impl Sites {
@@ -98,7 +99,7 @@ impl Sites {
 }
 
 impl Resources<'_> {
-    /// All resources, by name.
+    /// All site resources (databases and the like that move with a site), by name.
     pub async fn list(&self) -> Result<Vec<Stored<ResourceView>>, SitesError> {
         let mut views = Vec::new();
         for stored in self.0.store.list(SealedResource::KEYS, Linearizable).await? {
@@ -107,12 +108,12 @@ impl Resources<'_> {
         Ok(views)
     }
 
-    /// The resource with this name, without its secrets.
+    /// The site resource with this name, without its secrets.
     pub async fn show(&self, name: &str) -> Result<Stored<ResourceView>, SitesError> {
         self.view(find(&self.0.store, name).await?).await
     }
 
-    /// One resource with its decrypted secrets, which must never appear in a reply.
+    /// One site resource's definition with its decrypted secrets, which must never appear in a reply.
     pub async fn open(&self, name: &str) -> Result<SiteResource, SitesError> {
         find::<SealedResource>(&self.0.store, name).await?.document.open(&self.0.store)
     }
@@ -129,8 +130,8 @@ impl Resources<'_> {
         })
     }
 
-    /// Creates or replaces a resource. If `version` is given, the resource is validated against that plugin instead of
-    /// the running one.
+    /// Creates or replaces a site resource (such as a database). If `version` is given, the resource is validated
+    /// against that plugin instead of the running one.
     pub async fn set(
         &self,
         given: SiteResource,
@@ -172,8 +173,8 @@ impl Resources<'_> {
         self.view(put(store, &given.name, if_match, make).await?).await
     }
 
-    /// Checks that the resources in `after` exist and form no cycle. When files are applied, they may name a resource
-    /// that they define later.
+    /// Checks that the site resources that must move before this one (`after`) exist and form no cycle. Desired-state
+    /// files may name a resource that they define later.
     async fn check_order(&self, given: &SiteResource) -> Result<(), SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Linearizable).await?;
         let others =
@@ -200,8 +201,8 @@ impl Resources<'_> {
         }
     }
 
-    /// Deletes a resource from the store. Its instances are not changed, and neither are the DNS records that point to
-    /// one.
+    /// Deletes a site resource (such as a database) from the store. Its instances are not changed, and neither are the
+    /// DNS records that point to one.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         check_name("name", name)?;
         let (store, key) = (&self.0.store, &SealedResource::key(name));
@@ -213,7 +214,8 @@ impl Resources<'_> {
         store.documents.change(key, &Message::verbatim(name), if_match, delete).await
     }
 
-    /// Orders the leader to make another instance of a resource active. Does not wait for the move.
+    /// Orders the leader to make another instance of a site resource (such as a database) active. Does not wait for the
+    /// move.
     pub async fn order(
         &self,
         name: &str,
@@ -242,7 +244,7 @@ impl Resources<'_> {
         self.show(name).await
     }
 
-    /// For each resource, the name of the plugin that it uses and a phrase that names the resource.
+    /// For each site resource, the name of the plugin that it uses and a phrase that names the resource.
     pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
         Ok(all
@@ -252,8 +254,8 @@ impl Resources<'_> {
             .collect())
     }
 
-    /// Validates all resources of a plugin against a version of that plugin, without any network request. Returns the
-    /// resources for which the version does not work, and why.
+    /// Validates all site resources that use a plugin against a version of that plugin, without any network request.
+    /// Returns the resources for which the version does not work, and why.
     pub async fn try_plugin(
         &self,
         version: &Plugin,

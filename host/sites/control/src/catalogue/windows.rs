@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::{NamedDocument, check_site, delete, find, put, view};
 use crate::sites::Sites;
 
-/// A scheduled window, with how far its schedule has been carried out.
+/// A maintenance window of a site, with how far its schedule has been carried out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScheduledWindow {
     pub(crate) window: Window,
-    /// The window opens next at the first scheduled time after this timestamp, which is in milliseconds since 1970.
+    /// The maintenance window opens next at the first scheduled time after this timestamp, which is in milliseconds
+    /// since 1970.
     pub(crate) after_ms: u64,
     pub(crate) last_plan: Option<u64>,
 }
@@ -36,7 +37,7 @@ impl From<ScheduledWindow> for WindowView {
     }
 }
 
-/// The scheduled windows of all sites.
+/// The maintenance windows of all sites.
 pub struct Windows<'a>(&'a Sites);
 
 impl Sites {
@@ -47,18 +48,19 @@ impl Sites {
 }
 
 impl Windows<'_> {
-    /// All windows, by name.
+    /// All maintenance windows, by name.
     pub async fn list(&self) -> Result<Vec<Stored<WindowView>>, SitesError> {
         let all = self.0.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable).await?;
         Ok(all.into_iter().map(view).collect())
     }
 
-    /// The window with this name.
+    /// The maintenance window with this name.
     pub async fn show(&self, name: &str) -> Result<Stored<WindowView>, SitesError> {
         find::<ScheduledWindow>(&self.0.store, name).await.map(view)
     }
 
-    /// Creates or replaces a window. A run that has begun ends as it was planned.
+    /// Creates or replaces a maintenance window. An evacuation that the window has already started ends as it was
+    /// planned.
     pub async fn set(
         &self,
         window: Window,
@@ -73,8 +75,8 @@ impl Windows<'_> {
                     return Ok(same.clone());
                 }
                 let after_ms = now_ms();
-                // Accept a past window from desired-state files: they keep windows that are over, and must still apply
-                // to a new group.
+                // Accept a past maintenance window from desired-state files: they keep windows that are over, and must
+                // still apply to a new group.
                 if window.next_after(after_ms)?.is_none() && !self.0.takes_files {
                     return Err(SitesError::invalid(
                         "at",
@@ -90,7 +92,7 @@ impl Windows<'_> {
         stored.await.map(view)
     }
 
-    /// Deletes a window. A run that has begun ends as it was planned.
+    /// Deletes a maintenance window. An evacuation that the window has already started ends as it was planned.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         delete::<ScheduledWindow>(&self.0.store, name, if_match).await
     }

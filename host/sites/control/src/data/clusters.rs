@@ -90,7 +90,7 @@ pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSe
         .collect()
 }
 
-/// The phrase by which risks and errors name a shard.
+/// The phrase by which a forecast's risks and errors name a shard.
 pub(crate) fn shard_name(cluster: impl std::fmt::Display, index: usize) -> Message {
     message!("site-shard-of", "shard {index} of {cluster}")
 }

@@ -18,7 +18,7 @@ use crate::data::clusters::{SitedClusters, shard_name};
 /// The most disks that one request may test.
 const DISKS_AT_ONCE: usize = 64;
 
-/// Adds the dependencies of a cluster's shards in a scenario to `evidence`.
+/// Adds to `evidence` the conditions that a cluster's shards depend on in a site's loss, evacuation or return.
 pub(crate) fn add(
     evidence: &mut Evidence,
     (cluster_ref, cluster): (&ClusterRef, &Cluster),

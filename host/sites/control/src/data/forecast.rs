@@ -1,4 +1,4 @@
-//! What a scenario does to all clusters.
+//! Forecasts what a site's loss, evacuation or return does to all database clusters.
 
 use std::time::Duration;
 

@@ -13,14 +13,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::data::clusters::{ClusterCache, SitedClusters, shard_name};
 
-/// How many clusters are moved, and how many masters are tested, at a time. More would lengthen each stall.
+/// How many clusters are moved, and how many masters are tested, at a time. More would lengthen the time in which each
+/// shard accepts no writes.
 const AT_ONCE: usize = 10;
-/// How long a return waits for the replaced masters to follow their successors. `LOOK_AGAIN` is how often it checks.
+/// How long the return of an evacuated site waits for the replaced masters to follow their successors. `LOOK_AGAIN` is
+/// how often it checks.
 const RELINK: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// The relocation of masters that a scenario calls for. `None` for a loss or a drain, in which no master is handed
-/// over.
+/// The relocation of masters that a site's evacuation or return calls for. `None` for a site's loss, or a drain of only
+/// its DNS traffic, in which no master is handed over.
 pub(crate) fn relocation(scenario: &Scenario) -> Option<Relocation<'_>> {
     let (site, to) = (scenario.site.as_str(), scenario.to.as_deref());
     match scenario.change {
@@ -63,7 +65,8 @@ pub(crate) async fn relocate(
     all
 }
 
-/// Converts the report of one cluster's handovers into stalls and errors of the site's plan.
+/// Converts the report of one cluster's master handovers into the write interruptions and errors that the site's move
+/// plan records.
 pub(crate) fn handovers(
     cluster_ref: &ClusterRef,
     report: HandoverReport,
@@ -99,8 +102,8 @@ pub(crate) fn unless_deleted(
     }
 }
 
-/// Checks that a relocation is complete and that the masters accept writes. With `force`, a master may have stayed at
-/// an evacuated site, and a master that is known to be down is not tested.
+/// Checks that a site's evacuation or return has moved all masters that it should, and that the masters accept writes.
+/// With `force`, a master may have stayed at an evacuated site, and a master that is known to be down is not tested.
 pub(crate) async fn verify(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -162,7 +165,8 @@ pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(
     }
 }
 
-/// What a relocation has left undone in a shard.
+/// What a site's evacuation or return has left undone in a shard: a master that is still at the site, or a node that
+/// has not returned yet.
 fn misplaced(shard: &Shard, relocation: Relocation<'_>) -> Option<Message> {
     match relocation {
         Relocation::Evacuate { site, .. } => {

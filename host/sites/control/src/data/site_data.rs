@@ -28,7 +28,8 @@ pub struct SiteData {
 }
 
 impl SiteData {
-    /// Creates the view of the clusters that `shards` keeps in the store of `member`.
+    /// Creates the interface through which site moves use the database clusters that `shards` keeps in the store of
+    /// `member`.
     pub fn new(member: Member, shards: Arc<Shards>) -> Self {
         Self { shards, clusters: Arc::new(ClusterCache::new(member)) }
     }

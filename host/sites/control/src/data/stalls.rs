@@ -12,12 +12,12 @@ use crate::data::clusters::ClusterCache;
 /// The pause between two probes of a shard: at least the first duration, and at least the second times the number of
 /// watched shards.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(5));
-/// The shortest stall that is reported, because probes are too rare to measure a shorter one. A handover measures its
-/// own stall.
+/// The shortest write interruption that is reported, because probes are too rare to measure a shorter one. A master
+/// handover measures its own interruption.
 const SHORTEST: Duration = Duration::from_secs(1);
 
-/// Probes the shards that have a node at a site, and reports each stall repeatedly as it grows. Returns when none of
-/// those shards exists any more.
+/// Probes the shards that have a node at a site, and reports each write interruption repeatedly as it grows. Returns
+/// when none of those shards exists any more.
 pub(crate) async fn watch(
     shards: &Shards,
     cache: &ClusterCache,

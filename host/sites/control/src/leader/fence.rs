@@ -1,4 +1,4 @@
-//! Keeps a former leader from acting on a plan.
+//! Keeps a former leader from acting on a site's move plan.
 //!
 //! A member forwards its writes to the current leader. So a former leader that was paused in the middle of a step could
 //! move a master long after its plan was rolled back. To prevent that, each leader writes one key before its first
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::{RUNNER, SPACE, SiteStore};
 
-/// The stored record of which member may carry out plans.
+/// The stored record of which member may carry out the plans that evacuate or return a site.
 #[derive(Default, Serialize, Deserialize)]
 struct Runner {
     member: MemberId,
@@ -28,8 +28,8 @@ impl Document for Runner {}
 pub(crate) struct Fence(Revision);
 
 impl Fence {
-    /// Records this member as the one that carries out plans. The key is read before leadership is confirmed, so a
-    /// former leader cannot overwrite its successor's record.
+    /// Records this member as the one that carries out site evacuations and returns. The key is read before leadership
+    /// is confirmed, so a former leader cannot overwrite its successor's record.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
         let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;

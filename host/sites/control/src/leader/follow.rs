@@ -1,7 +1,7 @@
-//! Keeps services and the masters that they follow at one site.
+//! Keeps each DNS service that is set to follow a database cluster at the same site as that cluster's masters.
 //!
 //! DNS steering and cluster control each store what they need to know of the other, and decide independently. So
-//! neither waits for the other when a site dies: cluster control already knows which site will take over the lines.
+//! neither waits for the other when a site dies: cluster control already knows which site will take over the DNS lines.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use tokio::time::sleep;
 
 use crate::sites::Sites;
 
-/// How often DNS steering and the clusters exchange their sites while a service follows a cluster. `RARELY` applies
-/// while none does.
+/// How often DNS steering and cluster control tell each other at which sites the services and the masters are, while a
+/// DNS service is set to follow a cluster's masters. `RARELY` applies while none is.
 const OFTEN: Duration = Duration::from_millis(200);
 const RARELY: Duration = Duration::from_secs(2);
 /// The pause after a failed handover. It may have stalled writes, so it is not retried at once.
@@ -66,8 +66,8 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
     Ok(followers)
 }
 
-/// Moves a cluster's masters to the site of the services that follow it. Returns whether writes were stalled and a
-/// handover failed.
+/// Moves a cluster's masters to the site of the DNS services that are set to follow them. Returns whether writes were
+/// stalled and a handover failed.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
     let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {

@@ -22,8 +22,8 @@ use crate::resources::states;
 use crate::sites::Sites;
 use crate::store::{EVENTS, LOSSES, SPACE};
 
-/// A loss hook is called this many milliseconds after the loss at the latest, even if lines or masters are still at the
-/// site.
+/// The operator's hook for a site's loss is called at most this many milliseconds after the loss, even if DNS lines or
+/// masters are still at the site.
 const LATEST_MS: u64 = 120_000;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 

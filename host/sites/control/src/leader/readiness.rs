@@ -34,7 +34,8 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
             worker.report(&result);
             awaits_confirmation = result.unwrap_or(false);
         }
-        // A new risk is confirmed soon. A second long pause would double the time until its alert.
+        // Evaluate again soon if a site has a new risk, which only a second evaluation can confirm. Another long pause
+        // would double the time until its alert.
         pause = match awaits_confirmation {
             true => INTERVAL,
             false => (began.elapsed() * REST).clamp(INTERVAL, LONGEST_PAUSE),
@@ -42,8 +43,8 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// Evaluates all sites and stores the changes. `last` is the result of the previous evaluation. Returns whether a
-/// site has a new risk that the next evaluation has to confirm.
+/// Evaluates whether each site could be lost without an outage, and stores the changes. `last` is the result of the
+/// previous evaluation. Returns whether a site has a new risk that the next evaluation has to confirm.
 async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<bool, SitesError> {
     let found = evaluate(sites).await?;
     let (read, before) = sites.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
@@ -78,9 +79,9 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     Ok(found)
 }
 
-/// The readiness to store for a site, or `None` for unknown. A new risk counts only once two evaluations in a row have
-/// found it, and the readiness is unknown in between. If only the numbers in the messages change, the stored value is
-/// kept.
+/// The result to store for whether a site could be lost without an outage, or `None` for unknown. A new risk counts
+/// only once two evaluations in a row have found it, and the readiness is unknown in between. If only the numbers in
+/// the messages change, the stored value is kept.
 fn settle(
     stored: Option<&Readiness>,
     last: Option<&Readiness>,

@@ -1,5 +1,5 @@
-//! Carries out the open plan. The start of a step is stored before the step acts, and its end before the next step
-//! starts.
+//! Carries out the site evacuation or return that is in progress. The start of a step is stored before the step acts,
+//! and its end before the next step starts.
 
 use std::sync::Arc;
 
@@ -24,7 +24,8 @@ pub(super) async fn run(sites: &Sites, term: &CancellationToken, worker: Worker)
     }
 }
 
-/// Advances the open plan by one step. Returns when the next turn is due, unless a document changes first.
+/// Advances the site evacuation or return in progress by one step. Returns when to run again, unless a stored document
+/// changes first.
 async fn turn(
     sites: &Sites,
     term: &CancellationToken,

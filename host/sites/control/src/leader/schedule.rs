@@ -1,4 +1,5 @@
-//! Opens windows when they are due, and returns their sites when they close.
+//! Starts the evacuations of maintenance windows when they are due, and returns their sites to service when the windows
+//! close.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::{Stored, guarded_put};
@@ -8,12 +9,12 @@ use portolan_types::{Message, ToMessage as _, message, now_ms};
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
 
-/// A missed window may still open late by up to its duration, but at least this long and at most `MOST_GRACE_MS`. After
-/// that, nobody expects it any more.
+/// A missed maintenance window may still open late by up to its duration, but at least this long and at most
+/// `MOST_GRACE_MS`. After that, nobody expects it any more.
 const LEAST_GRACE_MS: u64 = 60_000;
 const MOST_GRACE_MS: u64 = 600_000;
 
-/// Opens and closes the windows that are due. Returns when the next window opens or closes.
+/// Opens and closes the maintenance windows that are due. Returns when the next window opens or closes.
 pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
     let mut times = Vec::from_iter(close(sites).await?);
     for stored in sites.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale).await? {
@@ -25,7 +26,8 @@ pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
     Ok(times.into_iter().min())
 }
 
-/// Opens a window by starting its plan. The window and the plan are stored together, so no leader opens it twice.
+/// Opens a maintenance window by starting the plan that evacuates its site. The window and the plan are stored
+/// together, so no leader opens it twice.
 async fn open(
     sites: &Sites,
     stored: Stored<ScheduledWindow>,
@@ -37,7 +39,7 @@ async fn open(
     plan.window = Some(window.name.clone());
     plan.is_drill = window.action == WindowAction::Drill;
     plan.return_at_ms = window.duration_ms.map(|it| due_ms + it);
-    // A window's plan is never the rollback of another plan.
+    // A plan that a maintenance window starts is never the rollback of another plan.
     plan.rolls_back = None;
     let grace_ms = window.duration_ms.unwrap_or(MOST_GRACE_MS).clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
     let is_missed = now_ms() > due_ms + grace_ms;
@@ -50,8 +52,8 @@ async fn open(
         draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
-    // If several openings were missed, report only one and skip the rest. An opening that is recent enough to run late
-    // is not skipped.
+    // If several openings of a maintenance window were missed, report only one and skip the rest. An opening that is
+    // recent enough to run late is not skipped.
     let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
     let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
     sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)
@@ -80,8 +82,8 @@ async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
     Ok(None)
 }
 
-/// When the site of a plan returns by itself. `None` for a running plan, which ends first, and for a paused plan, which
-/// is left to its operator.
+/// When the site that a maintenance window has evacuated returns to service automatically. `None` while the evacuation
+/// plan is running, because it must end first, and while it is paused, because it is then left to the operator.
 fn returns_at(plan: &Plan) -> Option<u64> {
     match plan.state {
         _ if plan.undone_by.is_some() => None,

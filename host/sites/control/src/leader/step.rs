@@ -1,4 +1,4 @@
-//! Runs one step of a plan, and retries until the step succeeds, fails permanently, or is stopped.
+//! Runs one step of a site's move plan, and retries until the step succeeds, fails permanently, or is stopped.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use crate::progress::{Findings, StepEnd, millis};
 use crate::sites::Sites;
 use crate::{resources, stalls};
 
-/// The first and the longest pause between two attempts of one of Portolan's own steps. The pause doubles after each
-/// attempt. `CALL_PAUSES` is the same for hook calls.
+/// The first and the longest pause between two attempts of a built-in step of a site's move plan. The pause doubles
+/// after each attempt. `CALL_PAUSES` is the same for hook calls.
 const OWN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 pub(super) const CALL_PAUSES: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(30));
@@ -27,15 +27,16 @@ pub(super) const CALL_ATTEMPTS: u32 = 3;
 /// How long the check step of an evacuation waits for a risk to clear. A new leader does not have all information at
 /// once.
 const CHECK_PATIENCE: Duration = Duration::from_secs(20);
-/// If a plan's forecast asked the DNS providers within this many milliseconds, the check step does not ask them again.
+/// If the forecast for a site's move plan tested the DNS providers within this many milliseconds, the plan's initial
+/// check does not test them again.
 const FRESH_MS: u64 = 10_000;
 /// An extra second on top of the TTL: resolvers count whole seconds, and may serve an answer during the second in which
 /// its TTL is 0.
 const TTL_ROUNDING: Duration = Duration::from_secs(1);
-/// How often a step stores a note about what it is waiting for.
+/// How often a step of a site's move plan stores a note about what it is waiting for.
 const NOTE_EVERY: Duration = Duration::from_secs(2);
 
-/// The execution of one step of a plan.
+/// The execution of one step of a site's move plan.
 pub(super) struct StepRun<'a> {
     pub(super) sites: &'a Sites,
     pub(super) plan: &'a Plan,
@@ -60,7 +61,7 @@ impl<'a> StepRun<'a> {
         if !self.sites.store.keeps_evidence() {
             self.findings.unproven.clear();
         }
-        // A forced plan passes over a failed hook only if its server cannot be reached. A refusal from a server that
+        // A forced site move skips a failed hook only if its server cannot be reached. A refusal from a server that
         // answers still fails the step.
         if let (StepEnd::Failed(_), Some(hook), true) = (&end, &step.hook, self.plan.force)
             && let Err(reason) = self.sites.forecaster.witness.try_hook(hook).await
@@ -119,7 +120,7 @@ impl<'a> StepRun<'a> {
                 let note = self.sites.store.change(self.plan.id, |it| {
                     it.plan.steps[self.index].note = Some(reason.clone())
                 });
-                // If the note cannot be stored, the step goes on without it.
+                // If the progress note cannot be stored, the step of the site's move plan goes on without it.
                 let _ = note.await;
                 noted = (Instant::now(), reason);
             }
@@ -216,7 +217,7 @@ impl<'a> StepRun<'a> {
         Ok(())
     }
 
-    /// How long resolvers may still send clients to the site, given the DNS changes made before and by the plan.
+    /// How long resolvers may still send clients to the site, given the DNS changes made before and by its evacuation.
     async fn lingering(&self) -> Result<Duration, SitesError> {
         match self.plan.direction() {
             Direction::Evacuate => {
@@ -230,7 +231,8 @@ impl<'a> StepRun<'a> {
         let step = self.step();
         let until_ms = match step.until_ms {
             Some(until_ms) => until_ms,
-            // The step that verifies the answers was skipped, so derive the wait from the forecast's TTLs.
+            // The step that verifies the DNS answers was skipped, so derive the wait for resolvers' caches from the
+            // forecast's TTLs.
             None => {
                 let lines = self.sites.store.forecast(self.plan.id).await?.map(|it| it.lines);
                 let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();
@@ -286,7 +288,7 @@ impl<'a> StepRun<'a> {
         Ok(())
     }
 
-    /// Runs the health checks of the sites that have taken over the lines. Returns the failures.
+    /// Runs the health checks of the sites that have taken over the DNS lines. Returns the failures.
     async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<Message>, SitesError> {
         let forecaster = &self.sites.forecaster;
         let (needs, own) =

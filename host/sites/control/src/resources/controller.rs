@@ -1,5 +1,5 @@
-//! The leader observes each resource, carries out requested moves, and applies the resource's `on_loss` rule when its
-//! active instance is lost.
+//! The leader observes each site resource (such as a database), carries out requested moves, and applies the resource's
+//! `on_loss` rule when its active instance is lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,19 +24,20 @@ use crate::progress::millis;
 use crate::sites::Sites;
 use crate::store::SPACE;
 
-/// The usual pause between two observations of a resource. `ALERT` applies while another instance is about to become
-/// active.
+/// The usual pause between two observations of a site resource's state. `ALERT` applies while another instance is about
+/// to become active.
 const CALM: Duration = Duration::from_secs(1);
 const ALERT: Duration = Duration::from_millis(200);
-/// After an outage has lasted this many milliseconds, the resource is observed at the usual pace again.
+/// After an outage has lasted this many milliseconds, the site resource's state is polled at the usual pace again.
 const ALERT_FOR_MS: u64 = 120_000;
-/// An observation in which only figures or wording have changed is stored at most once in this many milliseconds.
+/// A site resource's observed state in which only figures or wording have changed is stored at most once in this many
+/// milliseconds.
 const FIGURES_EVERY_MS: u64 = 30_000;
-/// How long a resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
+/// How long a site resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
 /// move. It is also the pause before the next such order.
 pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
-/// For how many milliseconds a requested move is retried while it has not got as far as asking the plugin to move.
-/// `MOVED_WITHIN_MS` limits the whole move.
+/// For how many milliseconds a requested move of a site resource is retried while it has not got as far as asking the
+/// plugin to move. `MOVED_WITHIN_MS` limits the whole move.
 const ADMITTED_WITHIN_MS: u64 = 10_000;
 const MOVED_WITHIN_MS: u64 = 120_000;
 
@@ -59,7 +60,8 @@ pub(crate) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// Observes one resource and carries out its orders. Returns the resource's name once it is deleted.
+/// Polls the state of one site resource, and carries out the moves that are requested for it. Returns the resource's
+/// name once it is deleted.
 async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
     let turn = sites.forecaster.fleet.turn(&name);
     let report = |result: &Result<_, SitesError>| match result {
@@ -95,8 +97,8 @@ async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
     name
 }
 
-/// Observes a resource, stores the result if it has changed, and returns the pause before the next observation. The
-/// stored state is read before the plugin is called, so a former leader cannot store a stale observation.
+/// Observes a site resource, stores the result if it has changed, and returns the pause before the next observation.
+/// The stored state is read before the plugin is called, so a former leader cannot store a stale observation.
 async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     let (store, forecaster) = (&sites.store, &sites.forecaster);
     let resource_read = states::revision(store, name, Stale).await?;
@@ -151,8 +153,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
-    // Order no move if the resource's own failover manager would replace the instance. A manager that is told which
-    // instance to promote skips its own checks of that instance's data.
+    // Order no move if the site resource's own failover manager would replace the instance. A manager that is told
+    // which instance to promote skips its own checks of that instance's data.
     let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
     let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
     if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
@@ -171,7 +173,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
         .map(drop)
 }
 
-/// The instances that a move order can make active. `None` if the order is already fulfilled.
+/// The instances of a site resource that a requested move can make active. `None` if the move's target is already
+/// active.
 fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a Instance>> {
     let is_wanted = |it: &Instance| {
         to.is_none_or(|to| it.name == to || state.instance(to).is_none() && it.is_at(to))
@@ -180,8 +183,8 @@ fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a 
     (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
 }
 
-/// Carries out a requested move of a resource. If data may have been lost, returns the new active instance as it was
-/// before the move. A newer request ends this move.
+/// Carries out a requested move of a site resource. If data may have been lost, returns the new active instance as it
+/// was before the move. A newer request ends this move.
 async fn carry_out(
     sites: &Sites,
     name: &str,
@@ -193,7 +196,8 @@ async fn carry_out(
         (_, false) => Terms::Lossless,
     };
     let (moved, mut progress) = (Move { sites, name, terms, leaves: None }, Progress::default());
-    // Measure with the monotonic clock from here on, so that a jump of the wall clock cannot end a running order.
+    // Measure with the monotonic clock from here on, so that a jump of the wall clock cannot end a running move of a
+    // site resource.
     let (waited_ms, begun) = (now_ms().saturating_sub(order.at_ms), Instant::now());
     let is_late = |within_ms| waited_ms + millis(begun.elapsed()) > within_ms;
     loop {

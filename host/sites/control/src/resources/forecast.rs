@@ -1,4 +1,5 @@
-//! What a scenario does to each resource, and what that depends on.
+//! Forecasts what a site's loss, evacuation or return does to each site resource (such as a database), and what that
+//! depends on.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::store::SiteStore;
 /// The time limit for all plugins in one forecast, so that a hanging plugin cannot block it.
 const WITHIN: Duration = Duration::from_secs(12);
 const AT_ONCE: usize = 8;
-/// The most standbys that are assessed in search of one that is ready.
+/// The most standby instances of a site resource that are assessed in search of one that is ready.
 const CANDIDATES: usize = 4;
 
 /// The assumptions under which a forecast is made.
@@ -33,16 +34,17 @@ pub(crate) struct Assumed<'a> {
     pub(crate) effort: Effort,
 }
 
-/// The forecast for one resource.
+/// The forecast of what a site's loss or move does to one site resource, such as a database.
 #[derive(Default)]
 struct Outlook {
     evidence: Evidence,
     moved: Option<ResourceMove>,
-    /// The site of the active instance after the scenario.
+    /// The site of the site resource's active instance after the loss or move that is forecast.
     site: Option<String>,
 }
 
-/// Adds the resources to the forecast of the clusters. DNS steering treats each resource as a cluster with one shard.
+/// Adds the site resources (such as external databases) to the forecast of the clusters. DNS steering treats each
+/// resource as a cluster with one shard.
 pub(crate) async fn add(
     fleet: &Fleet,
     store: &SiteStore,
@@ -81,8 +83,8 @@ pub(crate) async fn add(
             from: node_address(&it.from),
             to: node_address(&it.to),
             to_site: it.to.site.clone(),
-            // A move that may lose data counts as a lag of at least 1, so that it cannot satisfy an objective of no
-            // data loss.
+            // A move that may lose data counts as a lag of at least 1, so that it cannot satisfy a service's recovery
+            // objective of no data loss.
             lag: if it.may_lose_data { it.to.lag.unwrap_or(0).max(1) } else { 0 },
             lag_unit: "bytes".to_owned(),
             detection_ms: it.detection_ms,
@@ -92,7 +94,8 @@ pub(crate) async fn add(
     Ok(moves)
 }
 
-/// The standbys that a planned move can make active, the best first. None if the resource stays where it is.
+/// The standby instances of a site resource that a planned move can make active, the best first. None if the resource
+/// stays where it is.
 pub(super) fn successors<'a>(
     state: &'a ResourceState,
     scenario: &Scenario,
@@ -111,8 +114,8 @@ pub(super) fn successors<'a>(
     Some(standbys)
 }
 
-/// The first candidate for which the plugin reports no failed check, or else the first candidate. `None` if there is no
-/// candidate.
+/// The first candidate among a site resource's standby instances for which the plugin reports no failed check, or else
+/// the first candidate. `None` if there is no candidate.
 pub(super) async fn choose<'a>(
     handle: &Handle,
     candidates: &[&'a Instance],
@@ -283,8 +286,8 @@ impl Outlook {
         Ok(())
     }
 
-    /// If an instance must be outside the scenario's site, records that as unproven when the instance has no known site
-    /// or has an address of that site.
+    /// If the forecast relies on a site resource's instance being outside the lost or evacuated site, marks that as
+    /// unproven when the instance has no known site or has an address of that site.
     fn check_place(
         &mut self,
         name: &str,
@@ -309,8 +312,8 @@ impl Outlook {
         self.evidence.decided.extend(doubt);
     }
 
-    /// How many milliseconds it takes to replace a lost instance under the resource's loss rule. `None` if nothing
-    /// replaces it automatically.
+    /// How many milliseconds it takes to replace a site resource's lost instance under its setting `on_loss`. `None` if
+    /// nothing replaces it automatically.
     fn recovery_ms(
         &mut self,
         name: &str,

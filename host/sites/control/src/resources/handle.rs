@@ -1,4 +1,4 @@
-//! A resource, bound to its plugin.
+//! A site resource (a database or the like that moves with a site), bound to its plugin.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -14,14 +14,15 @@ use portolan_site_model::{
 use portolan_types::{ToMessage as _, now_ms};
 use tokio::time::Instant;
 
-/// How long the leader's routine forecasts reuse a plugin's assessment.
+/// How long the leader's periodic forecasts reuse a plugin's assessment of whether a standby instance can take over.
 const REUSED: Duration = Duration::from_secs(15);
 
-/// The cache key of an assessment: the target, the lost site, and the lost instances.
+/// The cache key of a plugin's assessment of whether a standby instance can take over: that instance, the lost site,
+/// and the lost instances.
 type Question = (String, Option<String>, Vec<String>);
 
 pub(crate) struct Handle {
-    /// The resource's definition, without its secrets.
+    /// The site resource's definition, without its secrets.
     pub(crate) resource: SiteResource,
     pub(crate) revision: Revision,
     plugin: ResourcePlugin,
@@ -40,8 +41,8 @@ impl Handle {
         Self { resource, revision, plugin, assessed: Mutex::default() }
     }
 
-    /// Asks the plugin for the current instances. Whatever the plugin does not know about an instance is kept from
-    /// `before`.
+    /// Asks the plugin for the site resource's current instances. Whatever the plugin does not know about an instance
+    /// is kept from `before`.
     pub(crate) async fn observe(
         &self,
         before: &ResourceState,
@@ -51,7 +52,7 @@ impl Handle {
         Ok(reported.into_iter().map(|it| self.place(it, before, book)).collect())
     }
 
-    /// The state `before`, updated with a fresh observation.
+    /// The site resource's state `before`, updated with what its plugin reports now.
     pub(crate) async fn refreshed(
         &self,
         before: &ResourceState,
@@ -131,15 +132,16 @@ impl Handle {
         Ok(assessment)
     }
 
-    /// Asks the plugin to move the resource. Returns whether the plugin says that the move may lose data.
+    /// Asks the plugin to make another instance of the site resource active. Returns whether the plugin says that the
+    /// move may lose data.
     pub(super) async fn send(&self, order: wit::Order) -> Result<bool, SitesError> {
         self.resource.check_managed()?;
         self.assessed.lock().clear();
         Ok(self.plugin.move_to(order).await.map_err(failed)?.may_lose_data)
     }
 
-    /// Why an instance does not answer this member, or `None` if it does. Fails if this member cannot observe the
-    /// resource at all.
+    /// Why an instance of the site resource does not answer this member, or `None` if it does. Fails if this member
+    /// cannot observe the resource at all.
     pub(crate) async fn silence_of(
         &self,
         instance: &str,

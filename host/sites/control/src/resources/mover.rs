@@ -1,4 +1,4 @@
-//! One attempt to make another instance of a resource active.
+//! One attempt to make another instance of a site resource (such as a database) active.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::sites::Sites;
 const RESULT_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How much data a move may lose.
+/// How much data a move of a site resource to another instance may lose.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Terms {
     /// No data may be lost: the active instance hands over.
@@ -26,7 +26,7 @@ pub(super) enum Terms {
     Forced,
 }
 
-/// How far a move has got, across its attempts.
+/// How far the move of a site resource to another instance has got, across its attempts.
 #[derive(Default)]
 pub(super) struct Progress {
     /// The instance that the plugin was last asked to make active.
@@ -35,7 +35,7 @@ pub(super) struct Progress {
     pub(super) may_have_lost: bool,
 }
 
-/// The move of one resource to another instance.
+/// The move of one site resource (such as a database) to another instance.
 pub(super) struct Move<'a> {
     pub(super) sites: &'a Sites,
     pub(super) name: &'a str,
@@ -45,9 +45,9 @@ pub(super) struct Move<'a> {
 }
 
 impl Move<'_> {
-    /// Makes one attempt at the move. `successors` returns the instances that may take over, the best first, or `None`
-    /// if the resource is where it should be. The attempt succeeds once a fresh observation shows the resource in
-    /// place, and the stored state has the same active instance.
+    /// Makes one attempt at moving the site resource. `successors` returns the instances that may take over, the best
+    /// first, or `None` if the resource is where it should be. The attempt succeeds once a fresh observation shows the
+    /// resource in place, and the stored state has the same active instance.
     pub(super) async fn attempt(
         &self,
         successors: impl for<'s> Fn(&'s ResourceState) -> Option<Vec<&'s Instance>> + Send + Sync,
@@ -118,7 +118,8 @@ impl Move<'_> {
         }
     }
 
-    /// The candidate that may be made active under the move's terms. Fails if there is none.
+    /// The candidate instance that may be made active, given how much data this move of a site resource may lose. Fails
+    /// if there is none.
     async fn admit<'s>(
         &self,
         handle: &super::Handle,

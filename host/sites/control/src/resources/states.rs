@@ -1,4 +1,4 @@
-//! What the leader has observed of each resource, in the store. Any member reads it.
+//! What the leader has observed of each site resource (such as a database), in the store. Any member reads it.
 
 use std::net::IpAddr;
 
@@ -23,7 +23,7 @@ pub(crate) fn events_key(name: &str) -> String {
     format!("{EVENTS}resource/{name}")
 }
 
-/// The state of a resource from this member's copy of the store, with its revision.
+/// The state of a site resource from this member's copy of the store, with its revision.
 pub(crate) async fn load(
     member: &Member,
     name: &str,
@@ -32,7 +32,7 @@ pub(crate) async fn load(
     Ok(stored.map_or_else(Default::default, |it| (it.modified, it.document)))
 }
 
-/// All resources from this member's copy of the store, ordered by name.
+/// All site resources from this member's copy of the store, ordered by name.
 pub async fn all(member: &Member) -> Result<Vec<ResourceView>, SitesError> {
     let mut views = Vec::new();
     for stored in
@@ -44,7 +44,7 @@ pub async fn all(member: &Member) -> Result<Vec<ResourceView>, SitesError> {
     Ok(views)
 }
 
-/// Stores a resource's state, unless the state or the resource has changed since they were read.
+/// Stores a site resource's state, unless the state or the resource has changed since they were read.
 pub(super) async fn save(
     store: &SiteStore,
     name: &str,
@@ -60,7 +60,7 @@ pub(super) async fn save(
     Ok(store.documents.commit_with(txn, &events_key(name), events).await?)
 }
 
-/// The revision of a resource.
+/// The store revision of a site resource's definition.
 pub(super) async fn revision(
     store: &SiteStore,
     name: &str,
@@ -71,7 +71,7 @@ pub(super) async fn revision(
     if revision == Revision::ZERO { Err(gone(name)) } else { Ok(revision) }
 }
 
-/// Changes a resource's stored state, and retries after a write conflict.
+/// Changes a site resource's stored state, and retries after a write conflict.
 pub(crate) async fn change(
     store: &SiteStore,
     name: &str,
@@ -88,7 +88,8 @@ pub(crate) async fn change(
     .await
 }
 
-/// The address of a resource's active instance, which the DNS records of a following service hold.
+/// The address of a site resource's active instance. The DNS records of services that point to the resource hold this
+/// address.
 pub async fn address(member: &Member, name: &str) -> Result<IpAddr, NodesUnknown> {
     let unknown = |error: SitesError| NodesUnknown(error.to_message());
     revision(&SiteStore::new(member.clone()), name, Stale).await.map_err(unknown)?;
@@ -110,14 +111,14 @@ pub(crate) fn lacks_address(name: &str, instance: &Instance) -> Message {
     )
 }
 
-/// The text that represents an instance where DNS steering expects the address of a node.
+/// The text that represents a site resource's instance where DNS steering expects the address of a database node.
 pub(super) fn node_address(instance: &Instance) -> String {
     instance
         .address
         .map_or_else(|| instance.name.clone(), |it| std::net::SocketAddr::new(it, 0).to_string())
 }
 
-/// The instances of a resource, as the nodes of one shard.
+/// The instances of a site resource, presented to DNS steering as the nodes of one shard.
 pub async fn nodes(member: &Member, name: &str) -> Vec<PlacedNode> {
     let (_, state) = load(member, name).await.unwrap_or_default();
     let nodes = state.instances.iter().map(|it| PlacedNode {

@@ -1,4 +1,4 @@
-//! The resources' part in a plan.
+//! The steps of a site's move plan that move site resources, such as databases.
 
 use portolan_site_model::{
     Direction, Plan, ResourceMove, ResourceView, SitesError, Stall, StepState, in_order,
@@ -13,13 +13,15 @@ use crate::progress::Findings;
 use crate::sites::Sites;
 use crate::store::SiteStore;
 
-/// The resources that get a step in a site's plan, in their order: all that may have an instance at the site.
+/// The site resources that get a step in a site's move plan, in the order in which they move: all that may have an
+/// instance at the site.
 pub(crate) async fn of_site(store: &SiteStore, site: &str) -> Result<Vec<String>, SitesError> {
     let all = states::all(&store.member).await?;
     let may_be_here = |view: &ResourceView| {
         view.state.instances.is_empty() || view.state.instances.iter().any(|it| it.is_at(site))
     };
-    // Fall back on the order by name if `after` has a cycle, which two concurrent changes can create.
+    // Fall back on the order by name if the site resources' ordering constraints (`after`) have a cycle, which two
+    // concurrent changes can create.
     let order = in_order(all.iter().map(|it| &it.resource))
         .unwrap_or_else(|_| all.iter().map(|it| &*it.resource.name).collect());
     let here = order
@@ -28,7 +30,7 @@ pub(crate) async fn of_site(store: &SiteStore, site: &str) -> Result<Vec<String>
     Ok(here.map(str::to_owned).collect())
 }
 
-/// One attempt of the step `move-resource`.
+/// One attempt of the step of a site's move plan that makes another instance of a site resource active.
 pub(crate) async fn attempt(
     sites: &Sites,
     plan: &Plan,
@@ -38,8 +40,8 @@ pub(crate) async fn attempt(
     let (store, scenario, is_return) =
         (&sites.store, &plan.scenario, plan.direction() == Direction::Return);
     let (_, before) = states::load(&store.member, name).await?;
-    // A return skips a resource whose plugin was never asked to move it, so that a broken plugin cannot block a
-    // rollback.
+    // A site's return skips a site resource whose plugin was never asked to move it, so that a broken plugin cannot
+    // block a rollback.
     if is_return && before.home.as_ref().is_none_or(|it| !is_same_site(&it.site, &scenario.site)) {
         return Ok(());
     }
@@ -91,7 +93,8 @@ pub(crate) async fn attempt(
     }
 }
 
-/// Checks that the resources are still where the plan has put them. Returns how that differs from the forecast.
+/// Checks that the site resources are still where the site's move plan has put them. Returns how that differs from the
+/// forecast.
 pub(crate) async fn verify(
     store: &SiteStore,
     plan: &Plan,

@@ -22,7 +22,7 @@ pub(super) struct Twin {
 }
 
 impl Twin {
-    /// What has moved since the last call.
+    /// The moves that the fake DNS steering and clusters have made since the last call.
     pub(super) fn moves(&self) -> Vec<String> {
         std::mem::take(&mut self.moves.lock())
     }

@@ -15,7 +15,7 @@ fn window(fields: Value) -> Window {
     parsed(window)
 }
 
-/// Stores a window as if it had been set long ago and had become due `ago_s` seconds ago.
+/// Stores a maintenance window as if it had been set long ago and had become due `ago_s` seconds ago.
 async fn due(stage: &Stage, ago_s: i64, fields: Value) {
     let at = DateTime::from_timestamp(now_ms() as i64 / 1_000 - ago_s, 0).unwrap();
     let window =

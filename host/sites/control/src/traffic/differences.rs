@@ -1,4 +1,4 @@
-//! Compares where lines are with where a forecast expected them.
+//! Compares the sites that serve the DNS lines after a site's move with those that its forecast expected.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::nodes;
 
-/// Describes the lines that did not move as expected: one sentence for each expected move and each unexpected set of
-/// sites where its services ended up.
+/// Describes the DNS lines that did not move as expected: one sentence for each expected move and each unexpected set
+/// of sites where its services ended up.
 pub(crate) async fn find(
     steering: &Steering,
     expected: &[LineMove],

@@ -11,11 +11,11 @@ use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys, put_if};
 use portolan_types::{Revision, message, now_ms};
 use tokio::time::{Instant, timeout_at};
 
-/// How long one call waits for DNS steering to move the lines. The caller retries after that.
+/// How long one call waits for DNS steering to move the DNS lines. The caller retries after that.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The record of the evacuated site that DNS steering needs for a scenario. `None` if the snapshot already has it, or
-/// steering does not know the site.
+/// The document that tells DNS steering that a site is evacuated or has returned. `None` if the snapshot already has
+/// it, or steering does not know the site.
 pub(crate) fn document(snapshot: &SteeringSnapshot, scenario: &Scenario) -> Option<EvacuatedSite> {
     let code = |name: &str| snapshot.site(name).map(|it| it.code.clone());
     let current = snapshot.evacuated();
@@ -84,12 +84,12 @@ async fn readable(store: &SteeringStore) -> Result<SteeringSnapshot, SteeringErr
     Ok(snapshot)
 }
 
-/// Whether a site is among the sites that own a line.
+/// Whether a site is among the sites that serve a DNS line.
 pub(crate) fn is_at(owner: &Owner, site: &str) -> bool {
     owner.sites.iter().any(|it| is_same_site(it.as_str(), site))
 }
 
-/// Waits for a snapshot in which DNS steering has no more lines to move from a site, or to it.
+/// Waits for a snapshot in which DNS steering has no more ISP lines to move from a site, or to it.
 pub(crate) async fn settled(
     steering: &Steering,
     site: &str,
@@ -121,7 +121,8 @@ fn first_unsettled<'a>(
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
     let (health, advices) =
         (SnapshotHealth::new(snapshot, &addresses, now_ms()), steering.policies.advices());
-    // Search from the end: the evaluator stores services in order, so the last ones settle last.
+    // Search the services from the end: DNS steering stores their new sites in order, so the last services finish
+    // moving last.
     snapshot.owners.iter().rev().find_map(|(name, before)| {
         let service = &snapshot.services.get(name)?.document;
         let after = health.assign(service, &sites, &before.document, advices.of(name));

@@ -1,4 +1,5 @@
-//! Tells which sites suit the services that follow a cluster, and stores where the masters of those clusters are.
+//! Rates the sites for the DNS services that are set to stay with a cluster's masters, and stores at which sites those
+//! masters are.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,8 +22,8 @@ const BATCH: usize = 500;
 
 type AllFollowers = BTreeMap<ClusterName, Followers>;
 
-/// Caches which sites suit the services that follow each cluster. The result is reused until the snapshot changes,
-/// because it does not depend on the time.
+/// Caches which sites suit the DNS services that are set to stay with each cluster's masters. The result is reused
+/// until the snapshot changes, because it does not depend on the time.
 #[derive(Default)]
 pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 
@@ -57,12 +58,13 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
     each.collect()
 }
 
-/// How well a site suits the services that follow a cluster, counted in their lines. A greater value is better.
+/// How well a site suits the DNS services that are set to stay with a cluster's masters, counted in their ISP lines. A
+/// greater value is better.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Suitability {
     serves: usize,
     could_serve: usize,
-    /// The sum of the site's positions in the preference orders of the lines that it could serve.
+    /// The sum of the site's positions in the preference orders of the DNS lines that it could serve.
     places: Reverse<usize>,
 }
 

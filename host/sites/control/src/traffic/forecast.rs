@@ -32,7 +32,8 @@ pub(crate) use self::providers::Providers;
 use crate::traffic::sites::PlaceValues;
 use crate::traffic::{nodes, spares};
 
-/// For how many milliseconds the forecast of line moves is reused while nothing but the time changes.
+/// For how many milliseconds the forecast of which DNS lines move to other sites is reused while nothing but the time
+/// changes.
 const REUSED_MS: u64 = 60_000;
 /// How often, and how many times, a forecast checks whether missing health verdicts have arrived.
 const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
@@ -174,7 +175,7 @@ async fn await_first_verdicts(steering: &Steering) -> Result<(), SteeringError> 
     Ok(())
 }
 
-/// A service that points to nodes, with all nodes of its shards.
+/// A DNS service whose records point to database nodes, with all nodes of its shards.
 struct NodeService<'a> {
     service: &'a Service,
     nodes: Vec<PlacedNode>,

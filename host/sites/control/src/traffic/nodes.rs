@@ -27,7 +27,7 @@ pub(crate) fn sites(nodes: &[&PlacedNode]) -> Vec<String> {
     BTreeSet::from_iter(names).into_iter().cloned().collect()
 }
 
-/// The nodes after a scenario in which their cluster makes these moves.
+/// The database nodes as they would be once their cluster has made these changes of master.
 pub(crate) fn after(
     nodes: &[PlacedNode],
     scenario: &Scenario,

@@ -14,15 +14,17 @@ use portolan_steering_store::Scope;
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::{sleep, timeout};
 
-/// The time limits of the trial's read and of its writes.
+/// The time limits of the read and of the writes with which a DNS provider is tested.
 const WITHIN: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(5));
-/// About how many requests the trial's writes take. They are skipped if they would have to wait for the quota.
+/// About how many requests the test writes at a DNS provider take. They are skipped if they would have to wait for the
+/// quota.
 const REQUESTS: u32 = 8;
 const QUOTA_WAIT: Duration = Duration::from_secs(1);
 /// The base pause before a failed write is retried. Several members write at once, and some servers accept only one
 /// change of a zone at a time.
 const AGAIN: Duration = Duration::from_millis(150);
-/// The TTL of the trial record, in seconds. Every provider accepts it or raises it.
+/// The TTL of the TXT record that is written to test a DNS provider, in seconds. Every provider accepts it or raises
+/// it.
 const TTL: u32 = 600;
 
 /// Reads `name` at the provider. With full effort, it also creates and deletes a TXT record of its own, because a read
@@ -127,7 +129,7 @@ async fn connect(
     stored.map(|it| steering.connections.connect(&name, &it)).transpose()
 }
 
-/// Creates the trial record, unless an interrupted trial has left it behind, and deletes it.
+/// Creates the TXT record that tests a DNS provider, unless an interrupted test has left it behind, and deletes it.
 async fn write(
     provider: &ProviderCalls,
     zone: &ZoneName,

@@ -1,5 +1,5 @@
-//! Whether the sites that take over lines really serve the application: the checks that would prove it, and their
-//! trials.
+//! Whether the sites that take over DNS lines really serve the application: lists the health checks that would prove
+//! it, and runs them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -37,7 +37,8 @@ pub(crate) fn needs(
             .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
         let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
         for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
-            // Services without a check of their own are equivalent here, so one of them stands for all.
+            // Services without their own health check at this site all need the same tests, so one of them stands for
+            // all.
             let is_checked = |service: &Service| service.check_at(&site.code).is_some();
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {
@@ -124,8 +125,8 @@ pub(crate) async fn try_out(
             Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
             Trial::Unchecked { address, like, .. } => {
                 let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
-                // A check borrowed from another site can show that this site is down, but its success does not prove
-                // that the site serves.
+                // A health check that is borrowed from another site can show that this unchecked site is down, but its
+                // success does not prove that the site serves the application.
                 Some(run(steering, &target).await).filter(|it| it.state == Proof::Failed)?
             }
             _ => return None,

@@ -1,4 +1,4 @@
-//! Waits until the services that a move touches are answered from their new sites.
+//! Waits until the name servers answer with the new sites of the DNS services that a site's move affects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,7 +37,8 @@ pub(crate) async fn verify(
         (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
         _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
     };
-    // A service is overdue if its line left the site before the plan, but the provider still has the old record.
+    // A DNS service is overdue if its ISP line left the site before the evacuation began, but the provider still has
+    // the old record.
     let is_overdue = |service: &Service| {
         let owners = snapshot.owners.get(service.name.as_str());
         !written.is_empty()
@@ -103,7 +104,8 @@ pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duratio
     Ok(Duration::from_millis(longest_ms))
 }
 
-/// Selects the services that one verification step covers, among those that point to sites.
+/// Selects the DNS services whose answers one step of a site's move verifies, among those that point to sites and not
+/// to database nodes.
 struct Selection<'a> {
     snapshot: &'a SteeringSnapshot,
     scenario: &'a Scenario,
@@ -113,7 +115,7 @@ struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// Whether the answers of a service may have changed. Fails if a line should have left the site but has not.
+    /// Whether the answers of a service may have changed. Fails if a DNS line should have left the site but has not.
     fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
         let (name, site) = (&service.name, self.scenario.site.as_str());
         let masters = service.followed().and_then(|it| self.snapshot.masters.get(&it));
@@ -136,8 +138,9 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // If the masters are split evenly between sites, the line moves because the evacuation ends and not only
-            // because masters move, so check it in that step too.
+            // If the followed masters are split evenly between sites, the DNS line moves back because the evacuation
+            // ends, and not only because masters move. So also verify it together with the services that follow no
+            // masters.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

@@ -33,7 +33,7 @@ const STARTING: Duration = Duration::from_secs(1);
 /// used by the next request.
 const ROUTINE: (usize, Duration) = (64, Duration::from_millis(250));
 const FORGOTTEN: Duration = Duration::from_secs(86_400);
-/// How many differences one finding shows.
+/// The most differences between a standby and the active web server that one test result shows.
 const SHOWN: usize = 8;
 
 /// One HTTP comparison with the active server for each standby address that these moves send clients to. Only addresses

@@ -117,7 +117,8 @@ fn a_condition_that_returns_before_its_resolved_event_is_the_same_alarm() {
     alarms.record(&due[0], Delivery::NotDelivered, 10);
     let again = [condition("sh", 20)];
     assert!(round(&mut alarms, &again, &OPTIONS, 40_000).is_empty());
-    // The resolved event may have arrived, so the alarm is sent again.
+    // The "resolved" message may have arrived despite its unknown result, so when the problem returns, its alarm is
+    // sent again.
     let due = alarms.step(&[], &OPTIONS, 50_000);
     alarms.record(&due[0], Delivery::Unknown, 50_000);
     assert_eq!(round(&mut alarms, &again, &OPTIONS, 120_000), ["firing sh"]);

@@ -8,7 +8,8 @@ use tokio::time::Instant;
 use crate::pace::{Pace, RateLimiter};
 use crate::{AlarmOptions, Alarms, Condition, Delivery, Digest, MessageState, Webhook};
 
-/// For ten minutes 500 zones fail, and every two seconds one more condition of each of four kinds begins.
+/// The problems that exist at this second of a simulated alarm storm. For ten minutes 500 zones fail, and during the
+/// first minute one more problem of each of four kinds begins every two seconds.
 fn open_at(second: u64) -> Vec<Condition> {
     let condition = |kind: &str, number: u64, since: u64| Condition {
         kind: kind.to_owned(),

@@ -53,7 +53,7 @@ impl Ledger {
         }
     }
 
-    /// Sets the display name of a subject.
+    /// Sets the display name of a service, site, line or shard in the availability history.
     pub fn label(&mut self, subject: &Subject, label: String) {
         let stored = load::<History>(&self.state, &keys::availability(subject));
         if stored.and_then(|it| it.label).as_ref() != Some(&label) {
@@ -72,7 +72,8 @@ impl Ledger {
         self.changed_histories.entry(subject.clone()).or_insert_with(stored)
     }
 
-    /// Deletes the history of each subject of a kind whose name begins with `prefix`, unless it `exists`.
+    /// Deletes the availability history of each service, site, line or shard of this kind whose name begins with
+    /// `prefix`, unless it `exists`.
     pub fn retain(&mut self, kind: SubjectKind, prefix: &str, exists: impl Fn(&str) -> bool) {
         let subjects = self.conditions.range(Subject(kind, prefix.to_owned())..).map(|it| it.0);
         let subjects = subjects.take_while(|it| it.0 == kind && it.1.starts_with(prefix));

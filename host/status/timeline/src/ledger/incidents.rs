@@ -15,7 +15,7 @@ use crate::case::{Case, Effect};
 use crate::entry::{Entry, EntryKind};
 use crate::incident::{Incident, StepKind, span};
 
-/// How many troubles an incident lists as still wrong.
+/// How many problems an incident lists as still wrong.
 const STILL_WRONG: usize = 10;
 /// A cause counts as flapping if this many incidents with it have ended within this many milliseconds.
 const FLAPS: (usize, u64) = (2, 600_000);
@@ -32,13 +32,13 @@ pub struct Fault {
     pub shard: Option<(String, usize)>,
 }
 
-/// A line that has gone to other sites.
+/// An ISP line whose DNS answers have moved to other sites.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LineMove {
     pub line: String,
     pub from: Vec<String>,
     pub to: Vec<String>,
-    /// The number of services for which the line has moved.
+    /// The number of services for which the ISP line has moved.
     pub services: usize,
 }
 
@@ -229,7 +229,7 @@ impl Ledger {
         }
     }
 
-    /// Records that a cluster or a resource has failed over without a handover during an incident.
+    /// Records that a cluster or a site resource has failed over without a handover during an incident.
     pub fn fail_over(&mut self, number: u64, name: &str, at_ms: u64) {
         let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.fail_over(name, at_ms, now_ms));
@@ -284,7 +284,7 @@ impl Ledger {
             case.incident.still_wrong = wrong;
             case.feel(effect, now_ms);
             if case.incident.still_wrong.is_empty() && is_returning(&case.place) {
-                // Keep the incident open until the site has its lines back, because that move belongs to it.
+                // Keep the incident open until the site has its DNS lines back, because that move belongs to it.
                 case.changed_ms = now_ms;
             }
             if case.is_over(now_ms) {

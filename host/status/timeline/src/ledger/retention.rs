@@ -10,7 +10,7 @@ use crate::entry::{Entry, EntryKind};
 use crate::keys::{self, SPACE};
 use crate::{DAY_MS, KEPT_DAYS};
 
-/// How many entries are kept in each of two quotas: operators' changes, and all other entries.
+/// How many timeline entries are kept in each of two quotas: operators' changes, and all other entries.
 const MAX_ENTRIES: [usize; 2] = [10_000, 20_000];
 /// How many incidents that have ended are kept.
 const MAX_INCIDENTS: usize = 1_000;

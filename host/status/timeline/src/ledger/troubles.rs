@@ -1,4 +1,4 @@
-//! The troubles that are open, so that each keeps its start when the leader changes.
+//! Stores the problems that currently exist, so that each keeps its start when the leader changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,19 +9,20 @@ use super::Ledger;
 use crate::entry::{Entry, EntryKind, bounded};
 use crate::keys;
 
-/// If many troubles of one kind begin or end at once, only this many get their own timeline entry. The rest are only
+/// If many problems of one kind begin or end at once, only this many get their own timeline entry. The rest are only
 /// counted.
 const TOLD_ALONE: usize = 20;
 
-/// A trouble that is open.
+/// A reported problem that has not ended yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenTrouble {
     pub kind: TroubleKind,
     pub subject: String,
-    /// The trouble's message when it began.
+    /// The problem's message when it began.
     pub message: Message,
     pub since_ms: u64,
-    /// The number of the trouble's incident, if the trouble is a [`Fault`](crate::Fault).
+    /// The number of the problem's incident, if the problem is a failure that belongs to one (a
+    /// [`Fault`](crate::Fault)).
     pub incident: Option<u64>,
 }
 
@@ -36,18 +37,19 @@ impl Ledger {
         self.open.get(&(kind, subject.to_owned()))
     }
 
-    /// The open troubles of a kind whose subjects begin with `prefix`.
+    /// The current problems of a kind, for the affected things whose names begin with `prefix`.
     pub fn open_of(&self, kind: TroubleKind, prefix: &str) -> impl Iterator<Item = &OpenTrouble> {
         let later = self.open.range((kind, prefix.to_owned())..).map(|it| it.1);
         later.take_while(move |it| it.kind == kind && it.subject.starts_with(prefix))
     }
 
-    /// The open troubles that belong to incidents.
+    /// The current problems that belong to incidents.
     pub fn faults(&self) -> impl Iterator<Item = &OpenTrouble> {
         self.open.values().filter(|it| it.incident.is_some())
     }
 
-    /// Sets the current troubles that belong to no incident, and adds entries for those that have begun or ended.
+    /// Sets the current problems that belong to no incident, and adds timeline entries for those that have begun or
+    /// ended.
     pub fn set_troubles<'a>(&mut self, troubles: impl Iterator<Item = &'a Trouble>) {
         let (mut present, mut entries) = (BTreeSet::new(), BTreeMap::<_, Vec<Entry>>::new());
         for trouble in troubles {
@@ -93,7 +95,7 @@ impl Ledger {
         }
     }
 
-    /// Records a trouble as open, and returns when it began.
+    /// Records that a problem exists, and returns when it began.
     pub(super) fn insert(&mut self, trouble: &Trouble, incident: Option<u64>) -> u64 {
         let (kind, subject) = (trouble.kind, trouble.subject.clone());
         let (message, since_ms) = (
@@ -112,8 +114,8 @@ impl Ledger {
         Some(open)
     }
 
-    /// Removes the open faults of incidents that have ended. They are left over if a leader died between the two
-    /// writes.
+    /// Removes the failures that are still stored as open although their incident has ended. They are left over if a
+    /// leader died between closing the incident and removing them.
     pub(super) fn drop_orphans(&mut self) {
         let is_open = |number| self.cases.get(&number).is_some_and(|it| it.is_open());
         let orphans = self.faults().filter(|it| !it.incident.is_some_and(is_open));

@@ -19,7 +19,7 @@ const EARLIEST_S: u64 = 30 * DAY_S;
 /// left, whether that is hours or months.
 const LAST_OF: u64 = 10;
 
-/// The trouble with this member's certificate, if there is one.
+/// The problem with this member's certificate, if there is one.
 pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
     let id = member.id();
     let text = match member.certificates().check() {

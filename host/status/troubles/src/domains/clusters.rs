@@ -236,7 +236,7 @@ fn ahead(node: &NodeView, version: u64) -> Option<(TroubleKind, Message)> {
     Some((TroubleKind::VersionConflict, text))
 }
 
-/// The trouble of a migration that waits for an operator, or does not advance.
+/// The problem to report for a slot migration that waits for an operator, or does not advance.
 fn migration(view: &JobView) -> Option<(TroubleKind, Message)> {
     let job = &view.job;
     let what = message!(

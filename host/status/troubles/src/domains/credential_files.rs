@@ -7,7 +7,7 @@ use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The providers' credential files on this member, as a source of troubles.
+/// The providers' credential files on this member, as a subsystem that reports problems to the status.
 pub(crate) struct CredentialFiles<'a>(pub(crate) &'a Steering);
 
 impl ConditionSource for CredentialFiles<'_> {

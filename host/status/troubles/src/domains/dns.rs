@@ -13,8 +13,8 @@ use portolan_types::{Joined as _, MemberId, Message, Trouble, TroubleKind, messa
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The source of DNS troubles. It reads them from DNS steering and from the zones that the embedded DNS server has in
-/// the member's store.
+/// Reports DNS problems to the status. It reads them from DNS steering and from the zones that the embedded DNS server
+/// has in the member's store.
 pub(crate) struct Dns<'a>(pub(crate) &'a Steering, pub(crate) &'a Member);
 
 impl ConditionSource for Dns<'_> {

@@ -23,11 +23,12 @@ pub(super) fn best_report<'a>(own: &'a Report, reports: &'a Reports) -> &'a Repo
     leaders.unwrap_or(own)
 }
 
-/// The troubles that a member can find by itself.
+/// The problems that a member can find by itself.
 pub(crate) fn own(report: &Report) -> Vec<Trouble> {
     let mut troubles = of_member(report);
     if report.removed.is_none() {
-        // All members have the same store, so a full store is reported only from the answering member's report.
+        // Report a full store only for the member that answers the status request, because all members have the same
+        // store.
         troubles.extend(report.room.and_then(store::trouble));
     }
     troubles
@@ -39,7 +40,7 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     if let Some(reason) = &report.removed {
         return vec![Trouble::new(TroubleKind::MemberRemoved, id, reason.clone())];
     }
-    // Divergence also causes "not ready" and "no leader", so report only the divergence.
+    // A divergence of the Raft logs also causes "not ready" and "no leader", so report only the divergence.
     if let Some(reason) = &report.divergence {
         return vec![Trouble::new(TroubleKind::Diverged, "group", reason.clone())];
     }
@@ -221,7 +222,7 @@ pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
         let version = report.map(|report| report.version.clone());
         let state = match answer.map(|report| &report.not_ready) {
             Ok(None) => Message::word("ready"),
-            // Keep this short: the divergence trouble gives the details.
+            // Keep this text short: the diverged Raft logs are also reported as a problem, with the details.
             Ok(Some(_)) if report.is_some_and(|it| it.divergence.is_some()) => {
                 message!("status-not-ready-group", "not ready: the group has two histories")
             }

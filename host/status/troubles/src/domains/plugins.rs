@@ -41,7 +41,7 @@ impl ConditionSource for PluginTrust {
     }
 }
 
-/// A plugin on one member.
+/// The state of one plugin on one member, as that member reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PluginFact {
     name: String,

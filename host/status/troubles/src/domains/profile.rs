@@ -141,7 +141,7 @@ mod tests {
             let found = found(&far, &nobody);
             assert!(found.len() == 1 && found[0].contains(part), "{found:?}");
         }
-        // A follower also reports the trouble, using the leader's measurements.
+        // A follower also reports that the members are too far apart, using the leader's measurements.
         let asked = follows(2, LAN);
         let reports = Reports::from([(1, Ok(leads(LAN, 62_500)))]);
         assert_eq!(found(&asked, &reports).len(), 1);

@@ -93,8 +93,8 @@ pub(crate) fn evacuated(site: &str) -> Trouble {
     Trouble::new(TroubleKind::SiteEvacuated, site, text)
 }
 
-/// The notice that a plan is evacuating a site or returning it to service. The notice stays while the plan waits, so
-/// webhooks get "resolved" only when the plan ends.
+/// The notice that a plan is evacuating a site or returning it to service. The notice stays while the plan is halted,
+/// so webhooks get "resolved" only when the plan ends.
 pub(crate) fn moving(plan: &Plan) -> Trouble {
     let (id, site) = (plan.id, &plan.scenario.site);
     let text = match plan.direction() {
@@ -112,7 +112,7 @@ pub(crate) fn moving(plan: &Plan) -> Trouble {
     }
 }
 
-/// Why an open plan does not advance.
+/// Why a site's unfinished evacuation or return plan does not advance.
 fn halted(plan: &Plan) -> Option<Trouble> {
     let (id, site) = (plan.id, &plan.scenario.site);
     let (kind, text) = match plan.state {
@@ -143,8 +143,8 @@ fn halted(plan: &Plan) -> Option<Trouble> {
         }
         _ => return None,
     };
-    // Put the step's name in the trouble's subject, so that two consecutive steps that wait for approval raise separate
-    // alarms.
+    // Put the step's name in the reported problem's subject, so that two consecutive steps of a site's move that wait
+    // for approval raise separate alarms.
     let step =
         plan.current().map(|(_, step)| step.name()).filter(|_| plan.state != PlanState::Paused);
     let words = Vec::from_iter([subject(plan)].into_iter().chain(step));

@@ -3,7 +3,7 @@
 use portolan_consensus::{DiskRoom, Quota};
 use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
-/// The trouble with a store that fills up, if there is one.
+/// The problem to report for a store that fills up, if there is one.
 pub(super) fn trouble(room: Quota) -> Option<Trouble> {
     let (kind, effect) = if room.is_reserve_spent() {
         let effect = message!(
@@ -37,7 +37,7 @@ pub(super) fn trouble(room: Quota) -> Option<Trouble> {
     Some(Trouble::new(kind, "store", text))
 }
 
-/// The trouble with a member's disk that fills up, if there is one.
+/// The problem to report for a member's disk that fills up, if there is one.
 pub(super) fn disk(id: MemberId, room: DiskRoom, quota: Quota) -> Option<Trouble> {
     let [free, total, live, most] =
         [room.free, room.total, quota.used(), room.capacity()].map(|bytes| bytes >> 20);

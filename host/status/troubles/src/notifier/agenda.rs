@@ -23,14 +23,15 @@ pub(crate) const LINE_MOVED: &str = "line-moved";
 /// The maximum number of characters sent for each line of an incident's details.
 const DETAIL: usize = 400;
 
-/// The current troubles and incidents. Where a field is `None`, that source is unknown and its alarms stay unchanged.
+/// The current problems and incidents. Where a field is `None`, those problems could not be read, and their alarms stay
+/// unchanged.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// The troubles that DNS steering has confirmed.
+    /// The problems that DNS steering has found, and that have already passed its confirmation delay.
     pub(crate) confirmed: Vec<Trouble>,
     /// The troubles of whole sites. `None` if they could not be read.
     pub(crate) sites: Option<Vec<SiteAlarm>>,
-    /// The troubles of all domains that have persisted long enough to be reported. `None` if they are not known yet.
+    /// The problems of all subsystems that have persisted long enough to be reported. `None` if they are not known yet.
     pub(crate) lasting: Option<Arc<[Trouble]>>,
     pub(crate) bulletin: Arc<Bulletin>,
 }
@@ -54,7 +55,7 @@ struct Occasion<'a> {
     announcement: u32,
     condition: Condition,
     case: Option<&'a Case>,
-    /// The store revision at which the incident or notice ended, if it has.
+    /// The store revision at which the incident or the notice of an automatic action ended, if it has.
     ended: Option<Revision>,
 }
 
@@ -79,8 +80,8 @@ pub(super) struct Agenda<'a> {
     added: Revision,
     context: Context,
     findings: &'a Findings,
-    /// For each alarm, the incident or notice that it represents: the oldest one not yet sent to the webhook, or else
-    /// the latest.
+    /// For each alarm, the incident or the notice of an automatic action that it represents: the oldest one not yet
+    /// sent to the webhook, or else the latest.
     occasions: BTreeMap<Identity, Occasion<'a>>,
 }
 
@@ -169,7 +170,8 @@ impl<'a> Agenda<'a> {
             } else if !is_heard || occasion.ended.is_some() {
                 continue;
             }
-            // Push incidents after the troubles, so that an incident replaces the trouble that caused it.
+            // Add incidents after the individual problems, so that an incident's alarm replaces that of the problem
+            // that caused it.
             open.push(occasion.condition.clone());
         }
         let (alarms, webhook) = (&mut self.reported.alarms, self.webhook);
@@ -177,8 +179,8 @@ impl<'a> Agenda<'a> {
         let due = alarms.step(&open, options, now_ms).into_iter();
         let mut due =
             Vec::from_iter(due.map(|alert| Alert { context: self.context_of(&alert), ..alert }));
-        // Spare webhooks that people read: send no "resolved" message for a line move, and only one for an incident
-        // that had several causes.
+        // To webhooks whose messages people read, send no "resolved" message for the move of a DNS line, and only one
+        // for an incident that had several causes.
         let mut ended = BTreeSet::new();
         let is_needless = |it: &mut Alert| {
             it.state == MessageState::Resolved
@@ -192,7 +194,7 @@ impl<'a> Agenda<'a> {
         due
     }
 
-    /// The troubles that are sent to the webhook as separate alarms, not as part of an incident.
+    /// The problems that are sent to the webhook as separate alarms, not as part of an incident.
     fn troubles(&self, now_ms: u64) -> Vec<Condition> {
         let Findings { confirmed, sites, lasting, bulletin } = self.findings;
         let of_sites = sites.iter().flatten().filter(|it| self.added <= it.until);

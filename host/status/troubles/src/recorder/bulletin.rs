@@ -1,4 +1,4 @@
-//! The summary of incidents that the recorder publishes for the notifier.
+//! The summary of incidents that the timeline's recorder publishes for the webhook notifier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,12 +17,14 @@ use super::services::Services;
 /// How long a trouble still counts as part of its incident after the recorder saw it end, in milliseconds. The delay is
 /// needed because the status and the site risk checks notice the end later.
 const LINGERS_MS: u64 = 60_000;
-/// The alert about a site's risk waits until incidents stop changing, but at most this many milliseconds.
+/// The alert that a site could not be lost safely waits until incidents stop changing, but at most this many
+/// milliseconds.
 const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
 
-/// The recent incidents and the troubles that they explain. The default value means that the leader is not recording.
+/// The recent incidents and the reported problems that they cover. The default value means that the leader is not
+/// recording the timeline.
 #[derive(Default)]
 pub(crate) struct Bulletin {
     pub(crate) is_known: bool,
@@ -39,7 +41,7 @@ pub(crate) struct Bulletin {
 }
 
 impl Bulletin {
-    /// Whether an incident is, or will be, announced under the kind and the subject of this trouble.
+    /// Whether an incident is, or will be, announced under the kind and the subject of this problem.
     pub(crate) fn is_cause(&self, trouble: &Trouble) -> bool {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
@@ -65,8 +67,8 @@ impl Bulletin {
                 .any(|it| it == subject || runs_there(it) == Some(true))
     }
 
-    /// Whether an incident already covers this trouble. For a `SiteAtRisk` trouble, `risks` lists the site's risks, if
-    /// all are known.
+    /// Whether an incident already covers this reported problem. If the problem is that a site could not be lost safely
+    /// (`SiteAtRisk`), `risks` lists the reasons, if all are known.
     pub(crate) fn explains(&self, trouble: &Trouble, risks: Option<&[Risk]>) -> bool {
         let has = |kind, subject: Option<&str>| {
             subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
@@ -95,14 +97,14 @@ impl Bulletin {
 #[derive(Default)]
 pub(super) struct Editor {
     last: Option<Arc<Bulletin>>,
-    /// For each trouble, the time until which it stays in the summary of incidents after it has ended.
+    /// For each problem, the time until which it stays in the summary of incidents after it has ended.
     causes: BTreeMap<Identity, u64>,
     explained: BTreeMap<Identity, u64>,
     /// When the summary of incidents must be rebuilt, because a trouble that has ended expires from it.
     again_ms: u64,
 }
 
-/// Adds the `present` troubles to `known`, gives those that have ended an expiry time, and returns all that have not
+/// Adds the `present` problems to `known`, gives those that have ended an expiry time, and returns all that have not
 /// expired.
 fn linger(
     known: &mut BTreeMap<Identity, u64>,

@@ -28,7 +28,7 @@ pub(super) fn listed(names: &[Message]) -> Message {
 pub(super) struct Situation<'a> {
     pub(super) case: &'a Case,
     pub(super) faults: &'a [&'a OpenTrouble],
-    /// The clusters and resources that take no writes, in any incident.
+    /// The clusters and site resources that take no writes, in any incident.
     pub(super) unwritable: &'a BTreeSet<String>,
     pub(super) services: &'a Services,
     pub(super) snapshot: &'a SteeringSnapshot,
@@ -174,7 +174,7 @@ impl Situation<'_> {
         let failed_over = BTreeSet::from_iter(incident.failed_over.iter().map(String::as_str));
         let (mut sites, [mut moved, mut switched, mut interrupted]) =
             (BTreeSet::new(), <[Vec<Message>; 3]>::default());
-        // Skip the services that are down now: another incident reports them.
+        // Skip the services that are down now: another incident's headline reports them.
         let served = incident.service_names.iter().filter(|it| !self.services.is_stranded(it));
         for service in served.filter_map(|it| self.service(it)) {
             let name = service.name.as_str();

@@ -16,11 +16,11 @@ use tokio::time::sleep;
 use super::INTERVAL;
 use crate::monitor::Domains;
 
-/// How many changes in the assignment of lines to sites are remembered, and for how many milliseconds.
+/// How many changes in the assignment of DNS lines to sites are remembered, and for how many milliseconds.
 const REMEMBERED: (usize, u64) = (16, 3_600_000);
 
-/// The latest changes of the sites that serve lines, oldest first: the snapshots before and after each change, and its
-/// time.
+/// The latest changes of the sites that serve DNS lines, oldest first: the snapshots before and after each change, and
+/// its time.
 pub(super) type FormerOwners = Vec<(Arc<SteeringSnapshot>, Arc<SteeringSnapshot>, u64)>;
 
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Inheritance {
         }
     }
 
-    /// While another member leads, keeps track of which sites serve each line. Never returns.
+    /// While another member leads, keeps track of which sites serve each DNS line. Never returns.
     pub(super) async fn follow(&self, Domains { member, steering, .. }: &Domains) {
         let mut last = steering.store.snapshot();
         loop {

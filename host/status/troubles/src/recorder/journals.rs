@@ -1,5 +1,5 @@
-//! Copies entries that other domains have stored to the timeline: events, DNS records sent to providers, plans and the
-//! audit log.
+//! Copies entries that other subsystems have stored to the timeline: events, DNS records sent to providers, plans and
+//! the audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ use portolan_steering_store::{History, keys};
 use portolan_timeline::{Entry, EntryKind, Fault, Ledger, StepKind};
 use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 
-/// A step stops copying once it has this many entries. The remaining journals wait for the next step.
+/// One update of the timeline stops copying from other subsystems' event logs once it has this many entries. The
+/// remaining logs wait for the next update.
 const AT_ONCE: usize = 1_000;
 /// Events older than this many milliseconds are attached to no incident: they were stored before the timeline existed.
 const RECENT_MS: u64 = 600_000;
@@ -53,14 +54,16 @@ impl Source {
 
 #[derive(Default)]
 pub(super) struct Journals {
-    /// One store watch for each source. `None` means that all keys of the source must be listed again.
+    /// One store watch for each kind of event log that is copied to the timeline. `None` means that all keys of that
+    /// kind must be listed again.
     watches: [Option<Watch>; Source::ALL.len()],
-    /// The journal keys that have changed and are not copied yet, each with the revision of the change.
+    /// The keys of the event logs that have changed and are not copied to the timeline yet, each with the revision of
+    /// the change.
     changed: BTreeMap<(Source, String), Revision>,
 }
 
 impl Journals {
-    /// Copies the other domains' new events to the timeline. Returns the new what-if events: the record changes that
+    /// Copies the other subsystems' new events to the timeline. Returns the new what-if events: the record changes that
     /// Portolan would have made in zones that it only watches.
     pub(super) fn copy(
         &mut self,
@@ -118,7 +121,7 @@ impl Journals {
     }
 }
 
-/// The entries of a journal that were not copied yet.
+/// The entries of a subsystem's event log that were not copied to the timeline yet.
 fn unread(
     ledger: &mut Ledger,
     state: &State,
@@ -170,8 +173,8 @@ fn unread(
         Source::Plans => {
             let (plan, mut position) = (read::<Plan>(key, &record.value)?, 0);
             let (id, site) = (plan.id, &plan.scenario.site);
-            // A long plan report drops lines from its middle, so derive each line's position from its time, not its
-            // index.
+            // The event log of a site's move drops entries from its middle when it gets long, so derive each entry's
+            // position from its time, not its index.
             let each = plan.report.timeline.iter().filter_map(|it| {
                 position = (it.at_ms * 1_000).max(position + 1);
                 let text =

@@ -9,8 +9,8 @@ use portolan_types::{Message, message};
 
 use super::effects::{known_as, listed};
 
-/// The lines that moved between sites in one recording step. Each move has the affected services, and a flag that is
-/// set if a policy or preference, not a failure, may have caused it.
+/// The DNS lines that moved between sites in one update of the timeline. Each move has the affected services, and a
+/// flag that is set if a policy or preference, not a failure, may have caused it.
 #[derive(Default)]
 pub(super) struct Moves(BTreeMap<LineMove, (Vec<Message>, bool)>);
 
@@ -32,8 +32,8 @@ impl Moves {
         }
     }
 
-    /// Records the moves in the ledger. `is_ordered` is true if an operator has just changed sites or services, or an
-    /// evacuation is under way.
+    /// Records the moves of DNS lines in the timeline. `is_ordered` is true if an operator has just changed sites or
+    /// services, or an evacuation is under way.
     pub(super) fn record(self, ledger: &mut Ledger, is_ordered: bool) {
         let mut notices = BTreeMap::<String, Vec<_>>::new();
         for (moved, (names, is_chosen)) in self.0 {

@@ -13,12 +13,13 @@ use super::shards::{EndedStall, FIRST_PROBES_MS, Stall};
 use crate::domains::sites::of_resource;
 
 pub(super) struct Resources {
-    /// The start and end, in milliseconds, of the period before this leader in which no leader observed the resources.
+    /// The start and end, in milliseconds, of the period before this leader in which no leader observed the site
+    /// resources.
     blind: (u64, u64),
     seen: BTreeMap<String, ResourceState>,
-    /// The resources whose plugin reports an active instance and no error.
+    /// The site resources whose plugin reports an active instance and no error.
     pub(super) observed: BTreeSet<String>,
-    /// The sites whose resource instance has stopped being active, but does not count as an outage yet.
+    /// The sites at which a site resource's instance has stopped being active, too recently to count as an outage.
     pub(super) doubts: BTreeSet<String>,
 }
 
@@ -75,8 +76,8 @@ impl Resources {
         stalls
     }
 
-    /// Opens the outage of a resource. If a new leader finds the instance dead at the same site as a silent member, the
-    /// outage is dated to the loss of the previous leader.
+    /// Records the start of a site resource's outage. If a new leader finds the instance dead at the same site as a
+    /// silent member, the outage is dated to the loss of the previous leader.
     fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
         let site = state.last_active().and_then(|it| it.site.as_deref());
         let (place, (blind_ms, started_ms)) =
@@ -93,8 +94,8 @@ impl Resources {
         ledger.begin_as(Fault { trouble, detected_ms: ledger.now_ms(), place, shard }, brief);
     }
 
-    /// For a resource with an active instance, returns the interruption that has just ended, if any. Every switch of
-    /// instance counts as an interruption, however short.
+    /// For a site resource with an active instance, returns the write interruption that has just ended, if any. Every
+    /// switch of instance counts as an interruption, however short.
     fn end(
         &self,
         ledger: &mut Ledger,

@@ -27,13 +27,14 @@ use super::moves::Moves;
 use super::shards::Stall;
 use super::sites::has_same_health;
 
-/// Lines that move within this many milliseconds of an operator's change are attributed to that change.
+/// DNS lines that move between sites within this many milliseconds of an operator's change are attributed to that
+/// change.
 const ORDERED_MS: u64 = 10_000;
 
-/// The results of the recorder's other modules in the current step.
+/// What the other parts of the timeline's recorder have found in the current update, for judging the DNS services.
 pub(super) struct Findings<'a> {
     pub(super) stalls: &'a [Stall],
-    /// The troubles that have just lasted long enough to be recorded.
+    /// The problems that have just lasted long enough to be recorded in the timeline.
     pub(super) troubles: &'a [Trouble],
     pub(super) observed_resources: &'a BTreeSet<String>,
     /// For servers that have just been declared up, the time since which they have passed their checks.
@@ -57,8 +58,8 @@ pub(super) struct Services {
     /// The DNS steering state from before this leader's term. The first recording step compares it with the current
     /// state to find the lines that moved.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
-    /// The sites that served each line earlier. Resolvers may still have their addresses cached when this leader starts
-    /// recording.
+    /// The sites that served each DNS line earlier. Resolvers may still have their addresses cached when this leader
+    /// starts recording.
     pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
     answers: Answers,
@@ -283,8 +284,8 @@ impl Services {
         }
     }
 
-    /// Records the availability of each line. A line is down while a site failure leaves any service on it with a dead
-    /// address.
+    /// Records the availability of each DNS line. A line is down while a site failure leaves any service on it with a
+    /// dead address.
     fn record_lines(&self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) {
         let mut down = BTreeMap::<&LineCode, (u64, u64)>::new();
         let dead = self.exposures.values().flat_map(Exposure::dead);

@@ -13,7 +13,7 @@ use portolan_types::{Message, Trouble, message};
 
 use crate::monitor::Domains;
 
-/// The start or the end of a period in which a shard or a resource accepts no writes.
+/// The start or the end of a period in which a shard or a site resource accepts no writes.
 pub(super) struct Stall {
     pub(super) cluster: String,
     pub(super) index: usize,
@@ -46,7 +46,7 @@ pub(super) struct Shards {
     /// recording.
     blind_ms: u64,
     started_ms: u64,
-    /// For each cluster, the locations of its failures that are not confirmed yet.
+    /// For each cluster, the sites or hosts of its failures that are not confirmed yet.
     doubts: BTreeMap<String, BTreeSet<String>>,
     /// For each cluster, its shard ids in order, as they were when the timeline's labels for the shards were last
     /// written.
@@ -261,7 +261,8 @@ impl Shards {
     }
 }
 
-/// Ends the open cluster failures whose subjects begin with `prefix`, except those for which `is_present` is true.
+/// Ends the open cluster failures whose affected things have names that begin with `prefix`, except those for which
+/// `is_present` is true.
 fn end_others(
     ledger: &mut Ledger,
     prefix: &str,

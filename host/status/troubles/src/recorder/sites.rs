@@ -108,8 +108,8 @@ impl Sites {
     }
 }
 
-/// Parses the site code and the service from a trouble's subject. The subject is `sh`, `sh 192.0.2.1`, `sh on CT` or
-/// `all on CT` for a site, and `www at sh` for a service.
+/// Parses the site code and the service from the subject of a reported outage. The subject is `sh`, `sh 192.0.2.1`,
+/// `sh on CT` or `all on CT` for a site, and `www at sh` for a service.
 fn failing<'a>(
     snapshot: &'a SteeringSnapshot,
     kind: TroubleKind,
@@ -126,7 +126,8 @@ fn failing<'a>(
     }
 }
 
-/// The fault for an outage, and a short description of its cause. `None` for a service whose whole site is down.
+/// The failure to record in an incident for a site's or a service's outage, and a short description of its cause.
+/// `None` for a service whose whole site is down.
 fn fault(
     steering: &Steering,
     view: &SnapshotHealth<'_>,
@@ -170,7 +171,7 @@ pub(super) fn is_in_doubt(steering: &Steering, snapshot: &SteeringSnapshot, plac
     })
 }
 
-/// Whether a site, or a service at the site, is up again and waits to get its lines back.
+/// Whether a site, or a service at the site, is up again and waits to get its DNS lines back.
 pub(super) fn is_returning(snapshot: &SteeringSnapshot, place: &str) -> bool {
     snapshot.site(place).is_some_and(|site| {
         let addresses = snapshot.addresses_at([site]);

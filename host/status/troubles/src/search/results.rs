@@ -62,7 +62,7 @@ pub struct Hit {
 }
 
 impl Hit {
-    /// `details` are joined by spaces.
+    /// Creates a search hit whose detail text is the non-empty `details`, joined by spaces.
     pub(crate) fn new(name: impl ToString, details: impl IntoIterator<Item = String>) -> Self {
         let details: Vec<String> = details.into_iter().filter(|it| !it.is_empty()).collect();
         Self { name: name.to_string(), parent: None, set: None, detail: details.join(" ") }

@@ -13,7 +13,7 @@ use portolan_types::Message;
 use crate::Webhooks;
 use crate::search::results::{Hit, HitGroup, HitKind, SearchResults};
 
-/// The error when a domain cannot be searched. Only its text is used.
+/// The error when a subsystem cannot be searched. Only its text is used.
 pub(crate) type Unreadable = Box<dyn Error + Send + Sync>;
 
 /// The kinds of hits in the order of the results, each with the scope and target that the client must be allowed to
@@ -36,7 +36,7 @@ const KINDS: [(HitKind, Scope, Target<'static>); 14] = [
     (HitKind::Role, Scope::Access, Target::All),
 ];
 
-/// One search: the domains to search, the client, and the search text.
+/// One search: the subsystems to search, the client, and the search text.
 pub struct Searcher<'a> {
     /// Provides the list of members and the store with the users' keys.
     pub member: &'a Member,

@@ -22,8 +22,8 @@ const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
 /// How many names outside of Portolan one forecast resolves at most, and how long it waits for them.
 const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
 
-/// Adds to `found` the fixed aliases that end at one of the `found` names or at one of the site's addresses. Returns a
-/// message about the aliases that could not be resolved.
+/// Adds to `found` the static CNAME and ALIAS records that end at one of the `found` names or at one of the site's
+/// addresses. Returns a message about the aliases that could not be resolved.
 pub(super) async fn follow(
     steering: &Steering,
     values: &PlaceValues,
@@ -70,10 +70,10 @@ pub(super) async fn follow(
     }))
 }
 
-/// The names that have fixed records or services.
+/// The DNS names that have static records, or a service whose records Portolan steers.
 struct StoredNames {
     all: BTreeSet<String>,
-    /// The fixed aliases, by the stored name that answers for their target.
+    /// The static CNAME and ALIAS records, by the stored name that answers for their target.
     aliases: BTreeMap<String, Vec<(ZoneName, DomainName)>>,
 }
 

@@ -1,5 +1,5 @@
-//! Forecasts which lines move in a scenario, and which should move but do not, by running steering's own decision on a
-//! changed snapshot. This module does no I/O.
+//! Forecasts which DNS lines move in a site's loss, evacuation or return, and which should move but do not, by running
+//! steering's own decision on a changed snapshot. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use super::outcome::{MoveKind, Obstacle, Outcome};
 use super::survivors::Survivors;
 use crate::traffic::evacuation::{self, is_at};
 
-/// Everything that the forecast of line moves depends on.
+/// Everything that the forecast of which DNS lines move to other sites depends on.
 pub(crate) struct Assumptions {
     pub(crate) snapshot: SteeringSnapshot,
     pub(crate) reports: MemberReports,
@@ -25,11 +25,11 @@ pub(crate) struct Assumptions {
     pub(crate) options: SteeringOptions,
     pub(crate) scenario: Scenario,
     pub(crate) quorum: QuorumForecast,
-    /// The sites of each cluster's masters after the scenario.
+    /// The sites of each cluster's masters after the site's loss or move.
     pub(crate) masters: DataSites,
     /// How long each cluster's failover takes, in milliseconds.
     pub(crate) failover_ms: BTreeMap<ClusterName, u64>,
-    /// The zones whose clients all get the line `default`.
+    /// The zones whose clients all get the answers of the ISP line `default`.
     pub(crate) without_lines: BTreeSet<ZoneName>,
     pub(crate) now_ms: u64,
 }
@@ -79,7 +79,8 @@ impl Assumptions {
         outcome
     }
 
-    /// The snapshot with the documents that the leader would store.
+    /// The DNS steering snapshot as it would be after the site's loss or move, with the evacuation and the masters' new
+    /// sites filled in.
     fn changed_snapshot(&self) -> SteeringSnapshot {
         let mut changed = self.snapshot.clone();
         if let Some(document) = evacuation::document(&changed, &self.scenario) {
@@ -97,7 +98,7 @@ impl Assumptions {
 
 struct Decision<'a> {
     assumed: &'a Assumptions,
-    /// The scenario's site in DNS steering. `None` if the site has only database nodes.
+    /// The site that is lost or moved, as DNS steering knows it. `None` if the site has only database nodes.
     site: Option<&'a Site>,
     sites: Vec<Site>,
     /// The health verdicts after the site's loss. `None` for a planned move.
@@ -111,7 +112,7 @@ struct Decision<'a> {
     survivors: Option<Survivors<'a>>,
 }
 
-/// The owner of one line of a service in one address family, before and after the scenario.
+/// The sites that serve one ISP line of a DNS service in one address family, before and after a site's loss or move.
 struct Transition<'a> {
     service: &'a Service,
     line: &'a LineCode,
@@ -204,7 +205,7 @@ impl Decision<'_> {
         by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
 
-    /// Why a line stays at the site that it should leave, or away from the site that returns.
+    /// Why a DNS line stays at the site that it should leave, or away from the site that returns.
     fn at_site(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, line, family, before, after } = *transition;
         let (site, view) = (self.site?, self.later.as_ref().unwrap_or(&self.health));
@@ -215,8 +216,8 @@ impl Decision<'_> {
                 before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
-                // Report a returning site only if it is unhealthy. If a healthy site does not get its line back, the
-                // configuration has changed, which is no obstacle.
+                // Report a returning site only if it is unhealthy. If a healthy site does not get its DNS line back,
+                // the configuration has changed, which is no obstacle.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }
@@ -235,8 +236,8 @@ impl Decision<'_> {
         })
     }
 
-    /// How the scenario harms a line that is served by other sites: the line ends up at the service's last-resort site,
-    /// or away from the masters that the service follows.
+    /// How a site's loss or move harms a DNS line that is served by other sites: the line ends up at the service's
+    /// last-resort site, or away from the masters that the service follows.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

@@ -1,4 +1,4 @@
-//! What a scenario does to the services, before any provider is considered.
+//! What a site's loss or move does to the DNS services, before any DNS provider is considered.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) struct Outcome {
     pub(crate) risks: Vec<Risk>,
 }
 
-/// The key that groups services whose line moves in the same way.
+/// The key that groups DNS services whose ISP line moves between sites in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MoveKind {
     pub(crate) zone: ZoneName,
@@ -32,7 +32,7 @@ impl Outcome {
     }
 }
 
-/// Why a line would not end up where it should.
+/// Why a DNS line would not end up at the right site after a site's loss or move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Obstacle {
     NoQuorum,
@@ -48,7 +48,8 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// The risk that this obstacle poses for these lines of a service.
+    /// The forecast's risk entry for this obstacle, which keeps these ISP lines of a DNS service from reaching the
+    /// right site.
     pub(super) fn risk<'a>(
         self,
         service: &Service,

@@ -1,4 +1,5 @@
-//! Whether the providers would make the changes of a scenario, and how long clients keep the old answers.
+//! Whether the DNS providers would make the record changes that a site's loss or move needs, and how long clients keep
+//! the old answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -36,7 +37,7 @@ pub(crate) struct Providers<'a> {
     connected: BTreeMap<BindingName, Result<(ProviderCalls, Caps), SteeringError>>,
 }
 
-/// The line moves that change a zone's records at one provider.
+/// The moves of ISP lines between sites that change a zone's records at one provider.
 struct CopyChanges<'a> {
     active: &'a ActiveCopy,
     moves: Vec<(&'a MoveKind, &'a [ServiceName])>,
@@ -72,7 +73,7 @@ impl<'a> Providers<'a> {
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
-    /// The providers' copies of a zone in which a line move changes records.
+    /// The providers' copies of a zone in which moving an ISP line to another site changes records.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
         copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
@@ -82,8 +83,8 @@ impl<'a> Providers<'a> {
         self.snapshot.services.get(service.as_str())?.document.domain().ok()
     }
 
-    /// The line moves, each with the delays of its slowest provider. Earlier answers that point to the site `left` may
-    /// be cached for longer than the current TTL.
+    /// The moves of ISP lines between sites, each with the delays of its slowest provider. Earlier answers that point
+    /// to the site `left` may be cached for longer than the current TTL.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,

@@ -14,8 +14,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// Adds a failed dependency for each fixed record that points to the site and must keep working without it. If there is
-/// no such record, adds one proven dependency.
+/// Adds to a forecast a failed dependency for each static DNS record that points to the site and must keep working
+/// without it. If there is no such record, adds one dependency that is marked as proven.
 pub(super) async fn add(
     steering: &Steering,
     site: &Site,
@@ -66,8 +66,8 @@ pub(super) async fn add(
 
 pub(super) type Names = BTreeSet<(ZoneName, DomainName)>;
 
-/// The names whose fixed records point to one of the site's `values`. Only documents whose text contains such a value
-/// are decoded.
+/// The names whose static DNS records point to one of the site's `values`. Only documents whose text contains such a
+/// value are decoded.
 async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, SteeringError> {
     let state = steering.member().state(Stale).await?;
     let leads_there = |set: &Desired| {

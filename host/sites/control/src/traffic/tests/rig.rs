@@ -54,7 +54,7 @@ pub(super) async fn eventually<T>(what: &str, find: impl AsyncFn() -> Option<T>)
     }
 }
 
-/// Repeats a step while its error is transient, as a plan does.
+/// Repeats an operation while its error is transient, as a site's move plan does with its steps.
 async fn step<T>(attempt: impl AsyncFn() -> Result<T, SitesError>) -> T {
     let ended = async || {
         Some(attempt().await).filter(|it| !it.as_ref().is_err_and(SitesError::is_transient))
@@ -229,7 +229,8 @@ impl Rig {
         step(async || self.traffic.move_lines(scenario).await).await;
     }
 
-    /// Verifies a move of lines, and returns the TTL in seconds.
+    /// Waits until the name server answers with the sites to which the DNS lines have moved, and returns the TTL in
+    /// seconds.
     pub(super) async fn verify(&self, scenario: &Scenario, services: Services) -> u64 {
         step(async || self.traffic.verify(scenario, services, false).await).await.as_secs()
     }

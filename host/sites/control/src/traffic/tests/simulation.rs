@@ -32,7 +32,7 @@ use crate::traffic::forecast::outcome::Outcome;
 
 /// A time that is longer than any check takes to fail, in milliseconds.
 const DETECTION_MS: u64 = 9_000;
-/// The followed masters are replaced at some time within this many milliseconds.
+/// The masters that the DNS services follow are replaced at some time within this many milliseconds.
 const FAILOVER_MS: u64 = 5_000;
 
 /// The sites that the DNS records point to, by service, line and record type.
@@ -74,7 +74,7 @@ impl Records {
         assert_eq!(before.unwrap_or_default(), from.iter().cloned().collect(), "{key:?}");
     }
 
-    /// Asserts that the risks name exactly the lines that still point to the dead site.
+    /// Asserts that the forecast's risks name exactly the DNS lines that still point to the dead site.
     fn assert_foretold(&self, dead: &str, risks: &[Risk]) {
         let left = self.0.iter().filter(|(_, sites)| sites.contains(dead));
         let left = left.map(|([service, line, _], _)| (service.as_str(), line.as_str()));
@@ -106,7 +106,7 @@ struct Run {
     /// An address that is dead from the start.
     broken: Option<std::net::IpAddr>,
     victim: &'static str,
-    /// The site of the followed masters before the loss, and after it.
+    /// The site of the masters that the DNS services follow, before the site's loss, and after it.
     masters: [&'static str; 2],
     has_lines: bool,
 }

@@ -1,4 +1,5 @@
-//! Evacuations, followers and risks on a running member.
+//! Tests on a running member of site evacuations, of DNS services that follow a cluster's masters, and of forecast
+//! risks.
 
 use portolan_dns::ProviderError;
 use portolan_dns::fixtures::key;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// How many redirects within a server are followed at most, and for how long.
 const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 
-/// How a spare differs from the active server for one name.
+/// How a standby web server differs from the active server for one name.
 #[derive(Clone, Default)]
 pub(super) struct Comparison {
     /// Whether the active server has a working page.
@@ -94,7 +94,7 @@ async fn at_port(
         None => visitor.explore(active, host).await?,
     };
     // A port without a health check may belong to another application on the machine, so it must show that it serves
-    // this name.
+    // this host name, by its certificate or its HTTP status.
     let is_served = match &theirs.certificate {
         Some(certificate) => is_checked || certificate.has_name,
         None => {

@@ -1,4 +1,4 @@
-//! A plan for tests.
+//! A site evacuation plan for tests.
 
 use portolan_site_model::{Plan, PlanState};
 use serde_json::{from_value, json};

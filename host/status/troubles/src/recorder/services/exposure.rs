@@ -65,7 +65,8 @@ pub(super) struct Exposure {
     pub(super) is_healthy: bool,
     /// When the last outage ended because the servers in a DNS answer recovered, in milliseconds since 1970.
     pub(super) recovered_ms: u64,
-    /// Whether the end of an outage must be worked out again.
+    /// Whether a server in one of the service's DNS answers has failed or recovered, so that the end of the service's
+    /// outage must be worked out again.
     pub(super) is_changed: bool,
 }
 
@@ -127,8 +128,8 @@ impl Exposure {
         self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
     }
 
-    /// Applies the write interruptions of a master to the service that points to it. Returns when the last interruption
-    /// ended.
+    /// Counts a master's write interruptions as outages of the DNS service that points to that master. Returns when the
+    /// last interruption ended.
     pub(super) fn share_stalls(
         &mut self,
         ledger: &mut Ledger,

@@ -40,8 +40,8 @@ impl Cause {
     }
 }
 
-/// The key of a cached health result: the check, the service (if the check uses its name), the site, the line (if lines
-/// have observers), and the address family.
+/// The key of a cached health result: the check, the service (if the check uses its name), the site, the ISP line (if
+/// members observe the site from particular lines), and the address family.
 type Question<'a> = (Option<&'a Check>, Option<&'a str>, &'a str, Option<LineCode>, Family);
 
 /// Decides whether the servers of a service are dead. It caches each result, because thousands of services can share
