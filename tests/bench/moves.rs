@@ -55,7 +55,7 @@ impl Move {
     }
 
     pub(crate) fn max_ms(&self) -> f64 {
-        self.all_ms.iter().copied().fold(0.0, f64::max)
+        crate::largest(&self.all_ms)
     }
 }
 

@@ -127,7 +127,7 @@ async fn steer(
         record_sets: ZONES * SETS_PER_ZONE,
         first_apply_ms,
         in_bare_reads: ratios(&plans, &reads),
-        plan_max_ms: plans.iter().copied().fold(0.0, f64::max),
+        plan_max_ms: crate::largest(plans.iter()),
         plan_p50_ms: median(plans),
         bare_read_p50_ms: Some(median(reads)).filter(|ms| !ms.is_nan()),
         quiet_rounds: ROUNDS,

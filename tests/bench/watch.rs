@@ -199,7 +199,7 @@ pub(crate) fn print(all: &[Watched]) {
             median(case.writes_watched_per_s.clone()),
             median(ratios.clone().collect()),
             ratios.clone().fold(f64::INFINITY, f64::min),
-            ratios.fold(0.0, f64::max),
+            crate::largest(ratios),
             median(case.delivered_mb_per_s.clone()),
             case.cut_off,
         );

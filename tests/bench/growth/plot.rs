@@ -43,7 +43,7 @@ impl Plot {
     }
 
     fn svg(&self) -> String {
-        let most = self.curves.values().flatten().copied().fold(0.0, f64::max);
+        let most = crate::largest(self.curves.values().flatten());
         let unit = 10_f64.powf(most.log10().floor());
         let top = (most / unit).ceil() * unit;
         let x = |at: usize| LEFT + (RIGHT - LEFT) * at as f64 / (self.sizes.len() - 1) as f64;

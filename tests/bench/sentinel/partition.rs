@@ -27,7 +27,7 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Option<Verdict> {
     let rounds = (0..if is_quick { 1 } else { 3 }).map(|_| fenced_after_ms(setup.clone()));
     let times = join_all(rounds).await;
     progress(&format!("{times:.0?} ms"));
-    let slowest = times.iter().copied().fold(0.0, f64::max);
+    let slowest = crate::largest(times.iter());
     let what = format!("partition of {CUT:?} healed → last write at the replaced master, ms");
     Some(at_most(what, GOAL_MS, slowest).of_rounds(&times))
 }

@@ -57,7 +57,7 @@ pub(super) async fn measure(setup: Setup, is_quick: bool) -> [Verdict; 2] {
     ));
     // Before the servers, whose end would keep them busy.
     drop(portolan);
-    let largest = sizes.into_iter().fold(0.0, f64::max);
+    let largest = crate::largest(sizes);
     [
         at_most(format!("{case}: cores, all three members"), 1.0, cores),
         at_most(format!("{case}: MiB, the largest member"), 200.0, largest),
