@@ -70,21 +70,30 @@ impl Drop for DnsFront {
     }
 }
 
+/// What is known of the request whose answer comes next on a connection.
+#[derive(Default)]
+struct Due {
+    /// The request's place in the ledger.
+    place: usize,
+    trouble: Option<Trouble>,
+}
+
 /// One connection of a client.
 async fn pass(client: TcpStream, upstream: SocketAddr, ledger: Ledger<Trouble>) -> io::Result<()> {
     let server = TcpStream::connect(upstream).await?;
     let (mut from_client, to_client) = client.into_split();
     let (from_server, mut to_server) = server.into_split();
-    let due = Arc::<Mutex<Option<Trouble>>>::default();
+    let due = Arc::<Mutex<Due>>::default();
     let mut answers = tokio::spawn(answer(from_server, to_client, due.clone(), ledger.clone()));
     let requests = async {
         loop {
             let message = read(&mut from_client).await?;
             let (name, is_write) = (name(&message), is_update(&message));
             let trouble = ledger.due(name, is_write);
-            ledger.note(Seen { name: name.to_owned(), is_write, sent: message.len(), received: 0 });
+            let seen = Seen { name: name.to_owned(), is_write, sent: message.len(), received: 0 };
+            lock(&due).place = ledger.note(seen);
             if trouble.is_some() {
-                *lock(&due) = trouble;
+                lock(&due).trouble = trouble;
             }
             write(&mut to_server, &message).await?;
         }
@@ -101,13 +110,13 @@ async fn pass(client: TcpStream, upstream: SocketAddr, ledger: Ledger<Trouble>) 
 async fn answer(
     mut from_server: OwnedReadHalf,
     mut to_client: OwnedWriteHalf,
-    due: Arc<Mutex<Option<Trouble>>>,
+    due: Arc<Mutex<Due>>,
     ledger: Ledger<Trouble>,
 ) -> io::Result<()> {
     loop {
         let message = read(&mut from_server).await?;
-        ledger.note_answer(message.len());
-        let trouble = lock(&due).take();
+        ledger.note_answer(lock(&due).place, message.len());
+        let trouble = lock(&due).trouble.take();
         match trouble {
             None => write(&mut to_client, &message).await?,
             Some(Trouble::Silence | Trouble::Throttled(_)) => return Ok(()),

@@ -327,7 +327,7 @@ impl<S: Service> Desk<S> {
             }
             _ => self.service.answer(&self.authority, &call).await,
         };
-        self.ledger.note_answer_at(place, answer.body.len());
+        self.ledger.note_answer(place, answer.body.len());
         match fault {
             // There is nothing to cut in an answer without a body.
             Some(Fault::Cut) if answer.body.is_empty() => Err(io::Error::other("cut, as asked")),

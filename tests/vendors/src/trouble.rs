@@ -107,16 +107,9 @@ impl<F> Ledger<F> {
         entries.seen.len() - 1
     }
 
-    /// Sets the size of the answer to the request at a place in the list.
-    pub(crate) fn note_answer_at(&self, place: usize, octets: usize) {
-        lock(&self.0).seen[place].received = octets;
-    }
-
-    /// Adds so many octets to the answer to the last request.
-    pub(crate) fn note_answer(&self, octets: usize) {
-        if let Some(last) = lock(&self.0).seen.last_mut() {
-            last.received += octets;
-        }
+    /// Adds so many octets to the answer to the request at a place in the list.
+    pub(crate) fn note_answer(&self, place: usize, octets: usize) {
+        lock(&self.0).seen[place].received += octets;
     }
 
     pub(crate) fn seen(&self) -> Vec<Seen> {
