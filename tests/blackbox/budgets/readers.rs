@@ -99,7 +99,8 @@ const READERS: &[(&str, Trial)] = &[
     ("wasm/sandbox/src/compiler.rs wasm/sandbox/src/compiler/child.rs",
      Elsewhere("a_component_that_takes_too_much_to_compile_ends_its_compiler_alone")),
     ("base/tls/src/files.rs base/tls/src/public.rs cli/authoring/src/recording.rs cli/commands/src/pem_files.rs
-      cli/commands/src/plugin/index.rs cli/commands/src/plugin/search.rs cli/commands/src/session/contexts.rs
+      cli/commands/src/plugin/index.rs cli/commands/src/plugin/pull.rs cli/commands/src/plugin/search.rs
+      cli/commands/src/session/contexts.rs
       dns/nameserver/src/lines_file.rs portolan/src/keys.rs group/consensus/src/directory/key_file.rs status/alerts/src/mail.rs",
      Own("they read through base/types/src/text/read.rs")),
     ("base/outbound/src/dns.rs dns/nameserver/src/wire.rs dns/nameserver/src/serve/tcp.rs wasm/sandbox/src/guard/dns.rs",

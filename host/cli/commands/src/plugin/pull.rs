@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use clap::Args;
 use portolan_sandbox::Package;
+use portolan_types::text::read_component;
 
 use super::source::{Pin, read, told};
 use crate::ClientError;
@@ -40,7 +41,7 @@ impl Pull {
 
 fn write(file: &Path, package: &Package) -> io::Result<()> {
     let beside = Package::signature_file(file);
-    let is_changed = || !fs::read(file).is_ok_and(|old| old[..] == package.component[..]);
+    let is_changed = || !read_component(file).is_ok_and(|old| old[..] == package.component[..]);
     let has_stale_signature = beside.exists() && is_changed();
     fs::write(file, &package.component)?;
     match &package.signature {
