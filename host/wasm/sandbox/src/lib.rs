@@ -87,8 +87,8 @@ pub use options::{Limits, SandboxOptions};
 pub use plugin::Plugin;
 pub use portolan_credentials::{CredentialAsk, Use as CredentialUse};
 pub use registry::{
-    Asks, BreakerStatus, IncludedComponent, PluginState, PluginStatus, Plugins, Trust, Verdict,
-    plugin_files,
+    Absence, Asks, BreakerStatus, IncludedComponent, PluginState, PluginStatus, Plugins, Trust,
+    Verdict, plugin_files,
 };
 pub use sandbox::Sandbox;
 pub use schema::Setting;

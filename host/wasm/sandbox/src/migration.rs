@@ -20,7 +20,9 @@ pub use crate::wit::migration::exports::portolan::migration::policy::{
     ActiveMove, Budget, Description, Limits, Metric, Move, MoveOutcome, Node, Plan, RecentMove,
     Rejected, Role, Shard, SlotRange, SlotStatistics, Snapshot, Trigger,
 };
-use crate::{CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError, legacy};
+use crate::{
+    Absence, CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError, legacy,
+};
 
 /// A migration policy for one cluster. Every method is one call in a fresh instance without
 /// network, clock or randomness. Cheap to create and to clone.
@@ -104,28 +106,15 @@ impl Plugins {
             [] => "none".to_owned(),
             names => names.join(", "),
         };
-        match self.get(&name) {
-            Some(plugin) if plugin.kind() == PluginKind::MigrationPolicy => {
+        match self.find(&name) {
+            Ok(plugin) if plugin.kind() == PluginKind::MigrationPolicy => {
                 Ok(plugin.policy(binding))
             }
-            Some(plugin) => Err(NoPolicy::OtherKind { kind: plugin.kind(), known: known(), name }),
-            None => {
-                let mut files = self.list().into_iter();
-                let status = files.find(|status| status.name == name);
-                let (error, compiling_ms) =
-                    status.map(|status| (status.error, status.compiling_ms)).unwrap_or_default();
-                Err(match (error, compiling_ms) {
-                    (Some(reason), _) => NoPolicy::Broken { name, reason },
-                    (None, Some(ms)) => NoPolicy::Compiling { name, seconds: ms / 1_000 },
-                    (None, None) if self.is_awaited(&name) => NoPolicy::Awaited { name },
-                    // The plugin was not loaded at the first lookup but has finished loading since, so tell the caller
-                    // to try again.
-                    (None, None) if self.get(&name).is_some() => {
-                        NoPolicy::Compiling { name, seconds: 0 }
-                    }
-                    (None, None) => NoPolicy::Missing { known: known(), name },
-                })
-            }
+            Ok(plugin) => Err(NoPolicy::OtherKind { kind: plugin.kind(), known: known(), name }),
+            Err(Absence::Compiling { seconds }) => Err(NoPolicy::Compiling { name, seconds }),
+            Err(Absence::Awaited) => Err(NoPolicy::Awaited { name }),
+            Err(Absence::Broken(reason)) => Err(NoPolicy::Broken { name, reason }),
+            Err(Absence::Unknown) => Err(NoPolicy::Missing { known: known(), name }),
         }
     }
 

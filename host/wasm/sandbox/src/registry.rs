@@ -26,6 +26,7 @@ use self::included::Included;
 use self::watcher::Watcher;
 pub use self::{
     included::IncludedComponent,
+    running::Absence,
     status::{Asks, BreakerStatus, PluginState, PluginStatus},
     trust::{Trust, Verdict},
 };

@@ -15,8 +15,8 @@ use portolan_dns::{
 };
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::{
-    self as sandbox, BindingError, CallError, CnameSupport, DnsPlugin, Grants, HostGrant, Plugin,
-    PluginState, PluginStatus, Plugins, Tape,
+    self as sandbox, Absence, BindingError, CallError, CnameSupport, DnsPlugin, Grants, HostGrant,
+    Plugin, Plugins, Tape,
 };
 use portolan_types::{Message, ToMessage, message};
 use serde_json::Value;
@@ -35,7 +35,7 @@ pub struct PluginProviders(pub Plugins);
 impl Providers for PluginProviders {
     fn connect(&self, unsealed: UnsealedBinding) -> Result<Arc<dyn DnsProvider>, ConnectError> {
         let name = &unsealed.plugin;
-        let plugin = self.0.get(name).ok_or_else(|| missing(&self.0, name))?;
+        let plugin = find(&self.0, name)?;
         connect_to(&plugin, unsealed)
     }
 
@@ -44,7 +44,7 @@ impl Providers for PluginProviders {
         unsealed: UnsealedBinding,
     ) -> Result<(Arc<dyn DnsProvider>, Recorder), ConnectError> {
         let name = &unsealed.plugin;
-        let plugin = self.0.get(name).ok_or_else(|| missing(&self.0, name))?;
+        let plugin = find(&self.0, name)?;
         let tape = Arc::new(Tape::of_bytes(RECORDED_BYTES));
         let provider = connect_with(&plugin, unsealed, Some(Arc::clone(&tape)))?;
         let exchanges = move || {
@@ -200,33 +200,19 @@ fn refuse(at: String, message: Message) -> ConnectError {
     ConnectError::Refused { at, message }
 }
 
-/// Builds the error that explains why no plugin with this name is available.
-fn missing(plugins: &Plugins, name: &str) -> ConnectError {
-    let known = plugins.list();
-    let status = known.iter().find(|status| status.name == name);
-    if let Some(PluginStatus { state: PluginState::Compiling, compiling_ms, .. }) = status {
-        return ConnectError::Compiling {
-            plugin: name.to_owned(),
-            seconds: compiling_ms.unwrap_or_default() / 1_000,
-        };
-    }
-    if plugins.is_awaited(name) {
-        return ConnectError::Awaited { plugin: name.to_owned() };
-    }
-    // The plugin may have finished loading since the caller looked for it.
-    if plugins.get(name).is_some() {
-        return ConnectError::Compiling { plugin: name.to_owned(), seconds: 0 };
-    }
-    let reason = match status {
-        Some(status) => message!(
-            "dns-plugin-not-run",
-            "the plugin {name} does not run: {error}",
-            error = status
-                .error
-                .clone()
-                .unwrap_or_else(|| message!("dns-it-is-being-loaded", "it is being loaded"))
-        ),
-        None => {
+/// The running version of a plugin, or an error that explains why there is none.
+fn find(plugins: &Plugins, name: &str) -> Result<Plugin, ConnectError> {
+    let reason = match plugins.find(name) {
+        Ok(plugin) => return Ok(plugin),
+        Err(Absence::Compiling { seconds }) => {
+            return Err(ConnectError::Compiling { plugin: name.to_owned(), seconds });
+        }
+        Err(Absence::Awaited) => return Err(ConnectError::Awaited { plugin: name.to_owned() }),
+        Err(Absence::Broken(error)) => {
+            message!("dns-plugin-not-run", "the plugin {name} does not run: {error}")
+        }
+        Err(Absence::Unknown) => {
+            let known = plugins.list();
             let names: Vec<&str> = known.iter().map(|status| status.name.as_str()).collect();
             let names = match names.is_empty() {
                 true => "none".to_owned(),
@@ -239,7 +225,7 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
             )
         }
     };
-    refuse("plugin".to_owned(), reason)
+    Err(refuse("plugin".to_owned(), reason))
 }
 
 /// A DNS provider that calls a plugin with the settings of one binding.

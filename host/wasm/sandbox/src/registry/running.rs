@@ -10,7 +10,47 @@ use crate::{Plugin, PluginKind};
 /// How long a caller waits for a plugin that is being compiled or fetched.
 const PATIENCE: Duration = Duration::from_secs(15);
 
+/// Why no version of a plugin runs on this member.
+#[derive(Debug)]
+pub enum Absence {
+    /// The plugin is being compiled.
+    Compiling {
+        /// How long the plugin has been compiling, in seconds.
+        seconds: u64,
+    },
+    /// This member is fetching the plugin's trusted version from other members.
+    Awaited,
+    /// The plugin's file cannot run, for this reason.
+    Broken(Message),
+    /// No plugin has this name.
+    Unknown,
+}
+
 impl Plugins {
+    /// The running version of a plugin.
+    ///
+    /// # Errors
+    /// The reason why no version runs.
+    pub fn find(&self, name: &str) -> Result<Plugin, Absence> {
+        if let Some(plugin) = self.get(name) {
+            return Ok(plugin);
+        }
+        let known = self.list();
+        let own = || known.iter().filter(|it| it.name == name);
+        let absence = match own().find_map(|it| it.compiling_ms) {
+            Some(ms) => Absence::Compiling { seconds: ms / 1_000 },
+            None if self.is_awaited(name) => Absence::Awaited,
+            None if own().next().is_none() => Absence::Unknown,
+            None => Absence::Broken(
+                own()
+                    .find_map(|it| it.error.clone())
+                    .unwrap_or_else(|| message!("dns-it-is-being-loaded", "it is being loaded")),
+            ),
+        };
+        // Look again: the plugin may have finished loading since the first look.
+        self.get(name).ok_or(absence)
+    }
+
     /// The running version of a plugin, once it is compiled.
     ///
     /// # Errors
@@ -20,25 +60,23 @@ impl Plugins {
         let mut changes = self.changes();
         let waiting = async {
             loop {
-                if let Some(plugin) = self.get(name) {
-                    return Ok(plugin);
-                }
-                let known = self.list();
-                // Look again: the plugin may have finished compiling between `get` and `list`.
-                if let Some(plugin) = self.get(name) {
-                    return Ok(plugin);
-                }
-                let own = || known.iter().filter(|it| it.name == name);
-                let is_coming = own().any(|it| it.compiling_ms.is_some()) || self.is_awaited(name);
+                let absence = match self.find(name) {
+                    Ok(plugin) => return Ok(plugin),
+                    Err(absence) => absence,
+                };
+                let is_coming = matches!(absence, Absence::Compiling { .. } | Absence::Awaited);
                 if is_coming && changes.changed().await.is_ok() {
                     continue;
                 }
-                let others = known.iter().filter(|it| it.kind == Some(kind));
-                return Err(match own().find_map(|it| it.error.as_ref()) {
-                    Some(error) => {
+                return Err(match absence {
+                    Absence::Broken(error) => {
                         message!("dns-plugin-not-run", "the plugin {name} does not run: {error}")
                     }
-                    None => Self::missing(name, &Vec::from_iter(others.map(|it| &*it.name))),
+                    _ => {
+                        let known = self.list();
+                        let others = known.iter().filter(|it| it.kind == Some(kind));
+                        Self::missing(name, &Vec::from_iter(others.map(|it| &*it.name)))
+                    }
                 });
             }
         };
