@@ -36,12 +36,8 @@ async fn read(node: &NodeAccess, key: &str) -> Result<Option<String>, String> {
 
 fn access(addr: &str) -> NodeAccess {
     NodeAccess {
-        process: None,
-        is_read_only: false,
-        addr: addr.parse().unwrap(),
-        username: None,
         password: Some(PASSWORD.to_owned().into()),
-        tls: None,
+        ..NodeAccess::new(addr.parse().unwrap())
     }
 }
 

@@ -93,14 +93,7 @@ impl Shard {
 }
 
 fn access(server: &RedisServer) -> NodeAccess {
-    NodeAccess {
-        process: None,
-        is_read_only: false,
-        addr: server.addr().parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-    }
+    NodeAccess::new(server.addr().parse().unwrap())
 }
 
 async fn what_the_nodes_decided_stays(flavour: Flavour) {

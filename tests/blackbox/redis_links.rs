@@ -10,14 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 fn access(addr: &str) -> NodeAccess {
-    NodeAccess {
-        process: None,
-        is_read_only: false,
-        addr: addr.parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-    }
+    NodeAccess::new(addr.parse().unwrap())
 }
 
 async fn refusal(node: &NodeAccess) -> Result<String, String> {

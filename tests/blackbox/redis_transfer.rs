@@ -30,14 +30,7 @@ impl Pair {
     }
 
     async fn transfer(&self, key: &str, attempts: u32) -> Transfer {
-        let access = |server: &RedisServer| NodeAccess {
-            process: None,
-            is_read_only: false,
-            addr: server.addr().parse().unwrap(),
-            username: None,
-            password: None,
-            tls: None,
-        };
+        let access = |server: &RedisServer| NodeAccess::new(server.addr().parse().unwrap());
         let [source, target] = [&self.servers[0], &self.servers[1]];
         Transfer {
             slots: slot(key).parse().unwrap(),

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-use portolan_tests::Treatment::{Answer, Edit, Hold, LoseAnswer, Pass, Replace};
+use portolan_tests::Treatment::{Answer, Delay, Edit, Hold, LoseAnswer, Pass, Replace};
 use portolan_tests::{
     ManagedCluster, NodeProxy, RedisServer, Resp, RespClient, Treatment, eventually, hash_slot,
     needs_kvrocks,
@@ -85,6 +85,24 @@ async fn set(node: &NodeProxy, key: &str, value: &str) -> Resp {
 
 async fn value(node: &RedisServer, key: &str) -> Option<String> {
     node.value(key).await.unwrap()
+}
+
+/// Each answer takes longer than the engines' own timeout of 3 seconds.
+#[tokio::test]
+async fn a_slow_master_that_answers_within_a_long_probe_timeout_stays() {
+    needs_kvrocks!();
+    let (stage, proxies) = proxied(1, 2).await;
+    let settings = json!({"probe_timeout_ms": 20_000, "failover_after": 1});
+    let reply = stage.client().put(&format!("{CLUSTER}/settings"), &settings).await;
+    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    stage.probed().await;
+    proxies[0].treat(|words| match is(words, &["INFO"]) {
+        true => Delay(Duration::from_millis(3_500)),
+        false => Pass,
+    });
+    stage.probed().await;
+    assert_eq!(stage.count_events("node-down").await, 0, "{:?}", stage.events().await);
+    assert_eq!(stage.master(0).await.unwrap(), proxies[0].addr());
 }
 
 #[tokio::test]
@@ -406,12 +424,8 @@ async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes
         Pass
     });
     let [master, replica] = [0, 1].map(|it| NodeAccess {
-        addr: proxies[it].addr().parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-        process: None,
         is_read_only: true,
+        ..NodeAccess::new(proxies[it].addr().parse().unwrap())
     });
     let engines = Engines::new("test");
     let compared =

@@ -14,14 +14,7 @@ async fn counted(late: u64) -> u64 {
     let servers = by_hand(&RedisOptions::standalone(Flavour::Valkey9), 2).await;
     let engines = Engines::new("test");
     let engine = engines.commands(EngineKind::Redis, ClusterMode::ReplicaSet);
-    let nodes = [0, 1].map(|it| NodeAccess {
-        process: None,
-        is_read_only: false,
-        addr: servers[it].addr().parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-    });
+    let nodes = [0, 1].map(|it| NodeAccess::new(servers[it].addr().parse().unwrap()));
     let mut ids = vec![];
     for node in &nodes {
         ids.push(tagged_anew(&engine.probe(node).await.unwrap().id.unwrap()));

@@ -23,6 +23,8 @@ pub enum Treatment {
     Pass,
     /// It waits, and is treated again in a moment.
     Hold,
+    /// The node gets it after this time.
+    Delay(Duration),
     /// The node never sees it. The client gets this line, such as `+OK` or `-ERR no`.
     Answer(&'static str),
     /// The node gets this other command, and the client this line.
@@ -136,6 +138,10 @@ impl Shared {
             };
             let answer = match self.treatment(&words).await {
                 Treatment::Pass | Treatment::Hold => ask(&raw).await?.0,
+                Treatment::Delay(delay) => {
+                    sleep(delay).await;
+                    ask(&raw).await?.0
+                }
                 Treatment::Answer(line) => format!("{line}\r\n").into(),
                 Treatment::Replace(other, line) => {
                     let parts = String::from_iter(other.iter().map(|it| bulk(it)));

@@ -28,9 +28,9 @@ use crate::info;
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
-/// How long connecting may take.
+/// How long connecting may take, unless [`NodeAccess::patience`] is longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an answer may take.
+/// How long an answer may take, unless [`NodeAccess::patience`] is longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The timeout for a command that is meant to wait in a stalled server's socket until the server wakes up.
@@ -41,6 +41,10 @@ const RESOLVE_AGAIN: Duration = Duration::from_secs(3);
 /// How many times a request or login is attempted when the node closes the connection. A node closes all its
 /// connections when its role changes.
 const ATTEMPTS: usize = 3;
+
+fn connect_timeout(node: &NodeAccess) -> Duration {
+    CONNECT_TIMEOUT.max(node.patience)
+}
 
 /// A request to a node: one command or a pipeline.
 #[derive(Clone, Copy)]
@@ -88,13 +92,16 @@ impl CachedConnection {
     }
 
     /// Whether the connection leads to the server process that `node.process` names. True if no process is named.
-    async fn leads_to(&self, node: &NodeAccess) -> RedisResult<bool> {
+    async fn leads_to(
+        &self,
+        node: &NodeAccess,
+        connection: &mut MultiplexedConnection,
+    ) -> RedisResult<bool> {
         let Some(expected) = node.process.as_ref().filter(|it| self.process.get() != Some(it))
         else {
             return Ok(true);
         };
-        let server: String =
-            command(&["INFO", "server"]).query_async(&mut self.connection.clone()).await?;
+        let server: String = command(&["INFO", "server"]).query_async(connection).await?;
         let is_expected = info::process(&server).as_ref() == Some(expected);
         if is_expected {
             self.process.get_or_init(|| expected.clone());
@@ -152,7 +159,7 @@ impl NodeConnections {
             let standing = standing.only(node).await?;
             standing.run(node, [command(&["PING"])]).await.map(|()| standing)
         };
-        let patience = CONNECT_TIMEOUT + ANSWER_TIMEOUT;
+        let patience = connect_timeout(node) + ANSWER_TIMEOUT.max(node.patience);
         timeout(patience, checked).await.unwrap_or_else(|_| Err(NodeError::timed_out(patience)))
     }
 
@@ -275,17 +282,18 @@ impl NodeConnections {
                 Query::One(command) => link.unanswered.expect(command),
                 Query::All(all) => all.cmd_iter().for_each(|it| link.unanswered.expect(it)),
             }
-            let answer = match link.leads_to(node).await {
-                Ok(true) => query.send(&mut link.connection.clone()).await.map(Some),
+            let mut connection = link.connection.clone();
+            connection.set_response_timeout(self.answer_timeout(node));
+            let answer = match link.leads_to(node, &mut connection).await {
+                Ok(true) => query.send(&mut connection).await.map(Some),
                 other => other.map(|_| None),
             };
             link.unanswered.reset();
             *link.unanswered_since.lock() = None;
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
-                Err(error) => return Err(self.failed(node, &error)),
-                // `None` means that the server process at this address is not the expected one. The next probe
-                // identifies the new process.
+                Err(error) => return Err(self.failed(node, &error, self.answer_timeout(node))),
+                // No answer means that another process is at this address. The next probe identifies that process.
                 Ok(answer) => {
                     return answer.ok_or_else(|| {
                         NodeError::unreachable(message!(
@@ -298,12 +306,19 @@ impl NodeConnections {
         }
     }
 
+    fn answer_timeout(&self, node: &NodeAccess) -> Duration {
+        self.answer_timeout.max(node.patience)
+    }
+
     fn known(&self, node: &NodeAccess) -> Option<Arc<CachedConnection>> {
+        // A probe gives up just before the node's patience has passed for its request. Take half of the patience, so
+        // that the next probe does not wait on the same connection.
+        let mute_after = self.answer_timeout.max(node.patience / 2);
         let links = self.links.lock();
         links
             .get(&node.addr)
             .filter(|link| link.access.has_login_of(node) && !link.ended.is_cancelled())
-            .filter(|link| !link.is_mute(self.answer_timeout))
+            .filter(|link| !link.is_mute(mute_after))
             .cloned()
     }
 
@@ -320,10 +335,7 @@ impl NodeConnections {
                 Err(error) => break error,
             }
         };
-        let failed = self.failed(node, &error);
-        if error.is_timeout() {
-            return Err(NodeError::timed_out(CONNECT_TIMEOUT));
-        }
+        let failed = self.failed(node, &error, connect_timeout(node));
         let is_odd = was_closed(&error) || error.kind() == ErrorKind::Parse;
         if node.tls.is_some() || !is_odd && error.kind() != ErrorKind::AuthenticationFailed {
             return Err(failed);
@@ -341,10 +353,11 @@ impl NodeConnections {
         if self.client_name.is_none() {
             login = login.set_skip_set_lib_name();
         }
+        let patience = connect_timeout(node);
         let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(CONNECT_TIMEOUT))
-            .set_response_timeout(Some(self.answer_timeout));
-        let opened = timeout(CONNECT_TIMEOUT, socket::open(node)).await;
+            .set_connection_timeout(Some(patience))
+            .set_response_timeout(Some(self.answer_timeout(node)));
+        let opened = timeout(patience, socket::open(node)).await;
         let stream = opened.unwrap_or_else(|late| Ok(Err(late.into())))?;
         let made = async {
             let unanswered = Unanswered::default();
@@ -355,7 +368,7 @@ impl NodeConnections {
             let (addr, peer) = (node.addr.clone(), stream.peer());
             let stream = Limited(stream, unanswered.clone());
             let made = MultiplexedConnection::new_with_config(&login, stream, config);
-            let made = timeout(CONNECT_TIMEOUT, made).await;
+            let made = timeout(patience, made).await;
             let (mut connection, driver) = made.map_err(std::io::Error::from)??;
             let ended = CancellationToken::new();
             let (on_close, on_move) = (ended.clone().drop_guard(), ended.clone());
@@ -377,7 +390,7 @@ impl NodeConnections {
                 None => Ok(()),
             };
             match named {
-                Err(error) if self.failed(node, &error).is_absence() => Err(error),
+                Err(error) if self.failed(node, &error, patience).is_absence() => Err(error),
                 // Ignore a refusal of `CLIENT SETNAME`: the connection works without a name.
                 _ => Ok(CachedConnection {
                     access: node.clone(),
@@ -393,7 +406,9 @@ impl NodeConnections {
         Ok(made.await)
     }
 
-    fn failed(&self, node: &NodeAccess, error: &RedisError) -> NodeError {
+    /// Classifies an error, and forgets the node's connection if it is no longer usable. `waited` is the time to report
+    /// for a timeout.
+    fn failed(&self, node: &NodeAccess, error: &RedisError, waited: Duration) -> NodeError {
         let text = without_arguments(&error.to_string());
         let is_password = ["NOAUTH", "WRONGPASS", "invalid password", "Invalid password"]
             .iter()
@@ -421,7 +436,7 @@ impl NodeConnections {
             _ => {
                 self.links.lock().remove(&node.addr);
                 match error.is_timeout() {
-                    true => NodeError::timed_out(self.answer_timeout),
+                    true => NodeError::timed_out(waited),
                     false => unreachable(error),
                 }
             }

@@ -32,9 +32,25 @@ pub struct NodeAccess {
     pub process: Option<String>,
     /// Whether to leave out the harmless writes by which a probe tests a server.
     pub is_read_only: bool,
+    /// How long connecting and each answer may take. The engine's own timeouts of a few seconds apply if they are
+    /// longer.
+    pub patience: Duration,
 }
 
 impl NodeAccess {
+    /// Plaintext access to the server at an address, without a password and with the engine's own timeouts.
+    pub fn new(addr: NodeAddr) -> Self {
+        Self {
+            addr,
+            username: None,
+            password: None,
+            tls: None,
+            process: None,
+            is_read_only: false,
+            patience: Duration::ZERO,
+        }
+    }
+
     /// Access to another node of the same cluster: all nodes of a cluster share their users.
     pub(crate) fn to(&self, addr: &NodeAddr) -> Self {
         Self { addr: addr.clone(), process: None, ..self.clone() }

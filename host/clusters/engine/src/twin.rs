@@ -96,7 +96,7 @@ impl Twin {
     pub fn start_with(&self, password: &str, settings: TwinSettings) -> NodeAccess {
         let password = (!password.is_empty()).then(|| Zeroizing::new(password.to_owned()));
         let addr = self.network.lock().add(TwinNode::new(password.clone(), settings));
-        NodeAccess { process: None, is_read_only: false, tls: None, addr, username: None, password }
+        NodeAccess { password, ..NodeAccess::new(addr) }
     }
 
     /// Stops a node at once. Its data and its topology stay; connections are refused.

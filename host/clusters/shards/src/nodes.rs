@@ -145,9 +145,22 @@ impl Nodes {
         cluster: &Cluster,
         node: &Node,
     ) -> Result<(&dyn Engine, NodeAccess), NodeError> {
-        let access = self.secrets.access(cluster, node);
+        let access = self.access(cluster, node);
         let access = access.map_err(|error| NodeError::Password(error.to_message()))?;
         Ok((self.engine(cluster), access))
+    }
+
+    /// The address and credentials of a node, which may take the cluster's probe timeout for each answer.
+    pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
+        Ok(NodeAccess {
+            is_read_only: cluster.is_watched,
+            process: None,
+            addr: node.addr.clone(),
+            username: node.username.clone(),
+            password: self.secrets.open(node)?,
+            tls: self.secrets.tls(cluster.sealed_tls.as_ref())?,
+            patience: self.options.with(&cluster.settings).probe_timeout(),
+        })
     }
 
     /// Describes the transfer of some of a migration's slots between two masters.
@@ -161,9 +174,9 @@ impl Nodes {
     ) -> Result<Transfer, ShardsError> {
         Ok(Transfer {
             slots,
-            source: self.secrets.access(cluster, source)?,
+            source: self.access(cluster, source)?,
             source_id: source.id.clone(),
-            target: self.secrets.access(cluster, target)?,
+            target: self.access(cluster, target)?,
             target_id: target.id.clone(),
             attempts: job.attempts,
         })
@@ -212,16 +225,7 @@ impl Nodes {
     /// Probes whatever server answers at a node's address, without checking its identity.
     pub(crate) async fn ask(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
         let (engine, access) = self.reach(cluster, node)?;
-        // An engine gives up after a few seconds. If the cluster's probe timeout is longer, ask again.
-        let answer = async {
-            loop {
-                let seen = engine.probe(&access).await;
-                if !has_timed_out(&seen) {
-                    return seen;
-                }
-            }
-        };
-        self.in_time(cluster, answer).await
+        self.in_time(cluster, engine.probe(&access)).await
     }
 
     /// A node's gossip view of itself and its peers. Empty if the node does not answer in time.

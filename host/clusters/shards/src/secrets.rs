@@ -9,14 +9,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use portolan_consensus::ClusterKey;
-use portolan_engine::{KeySample, NodeAccess, NodeId, NodeTls, TlsSettings};
+use portolan_engine::{KeySample, NodeId, NodeTls, TlsSettings};
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use crate::error::ShardsError;
 use crate::group::Group;
-use crate::model::{Cluster, Node};
+use crate::model::Node;
 use crate::sealed::{TLS_CONTEXT, context};
 
 /// Decrypted TLS settings that were not used for this long are dropped from the cache when other settings are
@@ -125,17 +125,6 @@ impl NodeSecrets {
             self.key()?.open(context, &bytes).map_err(|error| broken(Message::verbatim(error)))?;
         let text = std::str::from_utf8(&plain).map_err(|error| broken(Message::verbatim(error)))?;
         Ok(Zeroizing::new(text.to_owned()))
-    }
-
-    pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
-        Ok(NodeAccess {
-            is_read_only: cluster.is_watched,
-            process: None,
-            addr: node.addr.clone(),
-            username: node.username.clone(),
-            password: self.open(node)?,
-            tls: self.tls(cluster.sealed_tls.as_ref())?,
-        })
     }
 
     fn key(&self) -> Result<ClusterKey, ShardsError> {

@@ -27,12 +27,10 @@ impl Run for ReleaseNode {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let tls = self.tls.read()?.as_ref().map(NodeTls::new).transpose();
         let node = NodeAccess {
-            addr: self.addr,
             password: Some(self.password.for_nodes(&[])?.password).filter(|it| !it.is_empty()),
             username: self.password.username,
             tls: tls.map_err(|it| ClientError::Usage(format!("{}: {}", it.field, it.reason)))?,
-            process: None,
-            is_read_only: false,
+            ..NodeAccess::new(self.addr)
         };
         let released = release_abandoned(&node, self.master.as_ref()).await;
         released.map_err(|error| ClientError::Failed(format!("{} {error}", node.addr)))?;

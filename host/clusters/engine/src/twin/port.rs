@@ -44,7 +44,8 @@ impl Twin {
             let ms = simulation.delays.lock().random_range(0..=MOST_DELAY_MS);
             sleep(Duration::from_millis(ms)).await;
         }
-        let give_up = Instant::now() + self.patience;
+        let patience = self.patience.max(node.patience);
+        let give_up = Instant::now() + patience;
         loop {
             // Subscribe before checking the node, so that no wake-up is missed.
             let released = self.released.notified();
@@ -57,7 +58,7 @@ impl Twin {
                 asked.busy_until()
             };
             if Instant::now() >= give_up {
-                return Err(NodeError::timed_out(self.patience));
+                return Err(NodeError::timed_out(patience));
             }
             let _ = timeout_at(busy_until.map_or(give_up, |it| it.min(give_up)), released).await;
         }

@@ -49,7 +49,7 @@ impl Stage for SimulatedStage {
     async fn node(&self) -> NodeAccess {
         let addr = self.world.addr(self.world.start(&self.setup)).parse().unwrap();
         let password = Some(PASSWORD.to_owned().into());
-        NodeAccess { addr, username: None, password, tls: None, process: None, is_read_only: false }
+        NodeAccess { password, ..NodeAccess::new(addr) }
     }
 
     async fn write(&self, node: &NodeAccess, key: &str, value: &str) -> Result<(), String> {

@@ -87,14 +87,8 @@ impl Nodes {
         let Ok(tls) = self.secrets.tls(cluster.sealed_tls.as_ref()) else {
             return vec![];
         };
-        let open = |addr: &NodeAddr| NodeAccess {
-            addr: addr.clone(),
-            username: None,
-            password: None,
-            tls: tls.clone(),
-            process: None,
-            is_read_only: false,
-        };
+        let open =
+            |addr: &NodeAddr| NodeAccess { tls: tls.clone(), ..NodeAccess::new(addr.clone()) };
         let imported = cluster.sentinel_login.iter().filter_map(|login| {
             let password =
                 self.secrets.unseal(&login.sealed_password, SENTINEL_CONTEXT, |reason| reason);

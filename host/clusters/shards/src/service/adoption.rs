@@ -98,7 +98,7 @@ impl Provisioner {
                 "no node that answers knows a topology"
             ))
         })?;
-        let access = self.nodes.secrets.access(cluster, node)?;
+        let access = self.nodes.access(cluster, node)?;
         let engine = self.nodes.engine(cluster);
         let topology = engine.topology(&access).await.map_err(ShardsError::node(&node.addr))?;
         let mut topology = topology.ok_or_else(|| {

@@ -63,12 +63,11 @@ impl NewNodes {
     /// Read-only access to one of the new nodes, with the shared credentials.
     pub(super) fn access(&self, addr: &NodeAddr, tls: Option<&NodeTls>) -> NodeAccess {
         NodeAccess {
-            process: None,
             is_read_only: true,
             tls: tls.cloned(),
-            addr: addr.clone(),
             username: self.username(),
             password: (!self.password.is_empty()).then(|| self.password.clone()),
+            ..NodeAccess::new(addr.clone())
         }
     }
 }

@@ -295,7 +295,7 @@ impl Balancer {
         let engine = self.nodes.engine(cluster);
         let masters = cluster.shards.iter().filter_map(|shard| Some((shard.master()?, shard)));
         let loads = masters.map(|(master, shard)| async move {
-            let access = self.nodes.secrets.access(cluster, master).ok()?;
+            let access = self.nodes.access(cluster, master).ok()?;
             let load = engine.statistics(&access, &shard.slots);
             // A node that does not answer has no statistics.
             let load = timeout(STATISTICS, load).await.ok()?.ok()?;

@@ -265,7 +265,7 @@ impl Inspector {
     ) -> Result<(), ShardsError> {
         let engine = self.nodes.engine(cluster);
         let tagged = joining.into_iter().filter(|_| !cluster.is_watched).map(|node| async move {
-            let access = self.nodes.secrets.access(cluster, node)?;
+            let access = self.nodes.access(cluster, node)?;
             let probe = engine.probe(&access).await.map_err(ShardsError::node(&node.addr))?;
             let is_stale = self.has_stale_tag(&node.addr, &probe).await?;
             Ok::<_, ShardsError>(is_stale.then_some((access, probe)))

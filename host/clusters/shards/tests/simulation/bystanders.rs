@@ -91,14 +91,7 @@ fn run(seed: u64, defect: Option<Defect>) -> Option<String> {
 }
 
 fn access(addr: &NodeAddr) -> NodeAccess {
-    NodeAccess {
-        addr: addr.clone(),
-        username: None,
-        password: None,
-        tls: None,
-        process: None,
-        is_read_only: false,
-    }
+    NodeAccess::new(addr.clone())
 }
 
 impl Driver {

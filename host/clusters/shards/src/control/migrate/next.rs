@@ -303,7 +303,7 @@ impl Migrator<'_> {
         let at = cluster.shards.iter().position(|shard| has(shard, holder));
         let master = at.and_then(|at| cluster.shards[at].master());
         if let (Some(at), Some(master)) = (at, master)
-            && let Ok(access) = self.nodes.secrets.access(cluster, master)
+            && let Ok(access) = self.nodes.access(cluster, master)
         {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
@@ -478,8 +478,7 @@ impl Migrator<'_> {
             return done;
         }
         let master = cluster.shards[to].master();
-        let Some(Ok(access)) = master.map(|master| self.nodes.secrets.access(cluster, master))
-        else {
+        let Some(Ok(access)) = master.map(|master| self.nodes.access(cluster, master)) else {
             return done;
         };
         let engine = self.nodes.engine(cluster);
