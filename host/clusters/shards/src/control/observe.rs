@@ -184,36 +184,10 @@ impl Observer<'_> {
             evidence.views = self.views(shard).await;
         }
         if is_down {
-            latest = self.last_look(shard).await;
-            // Skip the extra probes in the round that first finds the master down, so that the outage is reported
-            // without delay.
-            let was_down = self.health.misses(&master.id) > self.options.failover_after;
-            for _ in (0..LOOK_AGAIN.1).filter(|_| was_down && has_timed_out(seen)) {
-                if !latest.iter().any(|(_, it)| is_about_to_lose(it, evidence.is_silent)) {
-                    break;
-                }
-                sleep(LOOK_AGAIN.0).await;
-                latest = self.last_look(shard).await;
-            }
+            latest = self.settled_look(shard, (master, seen), evidence.is_silent).await;
         }
         if let Some(probe) = restarted {
-            let taken_over_at =
-                shard.shard.replaced.as_ref().map(|_| shard.shard.forks.taken_over_at());
-            let known =
-                self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
-            let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-                // Start the log comparison before the end of the shorter log: a replica that was briefly connected
-                // again has new writes on top of the lost ones.
-                (Some(known), _) if known > probe.sequence => {
-                    Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
-                }
-                // For a connected replica, compare logs from the master's last sequence number before the restart,
-                // because the replica may be far beyond it. If that number is unknown, compare only replicas that have
-                // lost their connection.
-                (known, true) => known,
-                (_, false) => Some(u64::MAX),
-            };
-            evidence.comparisons = self.compare(shard, (master, probe), from).await;
+            evidence.comparisons = self.compare_restarted(shard, master, probe).await;
         } else if let Ok(probe) = seen {
             let from = |node: &Node, _: &Probe| node.compare_from;
             evidence.comparisons = self.compare(shard, (master, probe), from).await;
@@ -336,6 +310,53 @@ impl Observer<'_> {
             });
         }
         join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Probes the replicas of a master that is down, and repeats that for a moment while one of them is about to count
+    /// as having lost contact with the master.
+    async fn settled_look(
+        self,
+        shard: ProbedShard<'_>,
+        (master, seen): (&Node, &ProbeResult),
+        is_silent: bool,
+    ) -> Vec<(NodeId, Probe)> {
+        let mut latest = self.last_look(shard).await;
+        // Skip the extra probes in the round that first finds the master down, so that the outage is reported
+        // without delay.
+        let was_down = self.health.misses(&master.id) > self.options.failover_after;
+        for _ in (0..LOOK_AGAIN.1).filter(|_| was_down && has_timed_out(seen)) {
+            if !latest.iter().any(|(_, it)| is_about_to_lose(it, is_silent)) {
+                break;
+            }
+            sleep(LOOK_AGAIN.0).await;
+            latest = self.last_look(shard).await;
+        }
+        latest
+    }
+
+    /// Compares the replicas' logs with the log of a master that has restarted. `probe` is the master's probe.
+    async fn compare_restarted(
+        self,
+        shard: ProbedShard<'_>,
+        master: &Node,
+        probe: &Probe,
+    ) -> BTreeMap<NodeId, Option<LogComparison>> {
+        let taken_over_at =
+            shard.shard.replaced.as_ref().map(|_| shard.shard.forks.taken_over_at());
+        let known = self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
+        let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
+            // Start the log comparison before the end of the shorter log: a replica that was briefly connected
+            // again has new writes on top of the lost ones.
+            (Some(known), _) if known > probe.sequence => {
+                Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
+            }
+            // For a connected replica, compare logs from the master's last sequence number before the restart,
+            // because the replica may be far beyond it. If that number is unknown, compare only replicas that have
+            // lost their connection.
+            (known, true) => known,
+            (_, false) => Some(u64::MAX),
+        };
+        self.compare(shard, (master, probe), from).await
     }
 
     /// Compares the logs of those replicas for which `from` names a sequence number.
