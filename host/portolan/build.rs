@@ -8,7 +8,8 @@ use std::{env, fs, io};
 /// The environment variable that names the commit when the sources come without their repository, as in a container
 /// build.
 const VARIABLE: &str = "SOURCE_COMMIT";
-/// `git archive` puts the commit here: see `.gitattributes`.
+/// A placeholder that `git archive` replaces with the hash of the archived commit (see `.gitattributes`), so that a
+/// build from a source archive knows its commit.
 const ARCHIVED: &str = "$Format:%H$";
 /// How many hex digits of the commit are shown.
 const DIGITS: usize = 7;

@@ -53,8 +53,8 @@ impl PassphraseSource {
         };
         let passphrase = SecretText::read(file)
             .with_context(|| format!("cannot read the passphrase in {}", file.display()))?;
-        // A file with only a byte order mark does not count as empty, because a key may have been exported with such a
-        // file.
+        // Accept a passphrase file that contains only a byte order mark: an existing key export may have been encrypted
+        // with that mark as its passphrase.
         let is_empty = passphrase.spellings() == [""];
         ensure!(!is_empty, "{} is empty", file.display());
         Ok(Some(passphrase))

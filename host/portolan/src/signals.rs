@@ -4,7 +4,7 @@ use std::io::{Write as _, stderr};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// The handlers of both signals.
+/// The handlers for SIGTERM and SIGINT.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,

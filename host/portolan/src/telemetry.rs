@@ -92,7 +92,7 @@ pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), Teleme
 /// Why logging could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// The directives cannot be understood.
+    /// The log filter in the `log.level` option cannot be parsed.
     #[error("log.level: {0}")]
     Level(#[from] ParseError),
     /// Another logger is installed in this process.

@@ -130,7 +130,8 @@ impl Trial {
         }
     }
 
-    /// Whether the plugin's readiness check for `scenario` succeeds with no finding that `is_in_the_way` flags.
+    /// Asks the plugin whether its resource is ready for the move that `scenario` describes. Returns false if the call
+    /// fails, or if `is_in_the_way` is true for the result of any of the plugin's checks.
     async fn approves(&self, scenario: Scenario, is_in_the_way: fn(Proof) -> bool) -> bool {
         let assessment = self.resource.readiness(scenario).await;
         assessment.is_ok_and(|it| !it.findings.iter().any(|it| is_in_the_way(it.state)))

@@ -89,8 +89,9 @@ enum Fault {
     Flaps,
 }
 
-/// Checks that the policy is deterministic and settles for one snapshot. On failure, `snapshot` holds the input that
-/// reproduces the fault.
+/// Checks two properties of a steering policy: the same `snapshot` gives the same proposal twice, and applying its
+/// proposals repeatedly soon leads to no further change. On failure, `snapshot` holds the input that reproduces the
+/// fault.
 async fn examine(
     policy: &SteeringPolicy,
     settings: &Value,

@@ -18,8 +18,8 @@ pub(crate) async fn schema_of(
     if given.is_empty() {
         return Ok(Value::Null);
     }
-    // The embedded DNS server has no manifest, so declare its text settings here. Its other settings are numbers and an
-    // object, which are guessed correctly.
+    // The embedded DNS server has no manifest with a schema, so declare its string settings here. Its other settings
+    // (numbers and an object) need no schema, because the CLI infers their types correctly from the given text.
     if plugin == "local" {
         let (text, texts) =
             (json!({"type": "string"}), json!({"type": "array", "items": {"type": "string"}}));

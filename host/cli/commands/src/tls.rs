@@ -28,7 +28,8 @@ impl Run for TlsCommand {
                 session.query(group::certificates(), |view| text(&view, session.width())).await
             }
             Self::Show { pem: true } => {
-                // Use `confirm`, because `print` would escape the line feeds in the PEM text.
+                // Print the CA certificate with `session.confirm`, which keeps line feeds. `print` would escape them
+                // and break the PEM text.
                 let reply = session.api.call(group::certificates()).await?;
                 session.confirm(&reply, &reply.read()?.ca)
             }

@@ -20,7 +20,8 @@ pub struct ZoneDiff {
     pub changes: Vec<SetDiff>,
     /// How many record sets change, and how.
     pub counts: DiffCounts,
-    /// The number of existing record sets on those ISP lines from which at least one set is deleted.
+    /// The total against which deletions are compared for the mass-deletion warning: the number of record sets before
+    /// the change, counting only ISP lines that lose a set.
     #[serde(skip)]
     exposed: usize,
 }
@@ -47,7 +48,7 @@ pub struct DiffCounts {
 }
 
 impl ZoneDiff {
-    /// What changes from `old` to `new`.
+    /// Compares two versions of a zone, and lists the record sets that are added, changed or deleted.
     pub fn between(old: &ZoneSets, new: &ZoneSets) -> Self {
         let (mut changes, mut counts) = (Vec::new(), DiffCounts::default());
         let deleted = Vec::from_iter(old.keys().filter(|key| !new.contains_key(key)));

@@ -31,8 +31,8 @@ pub struct ImportOptions {
     pub replace: bool,
     /// Take over record sets that already exist at the provider.
     pub adopt: bool,
-    /// Import the rest if some entries cannot be imported. An existing record set that such an entry may belong to
-    /// loses no values.
+    /// Skip file entries that cannot be imported, and import the rest. If a skipped entry might be part of an existing
+    /// record set, no values are deleted from that set.
     pub skip: bool,
     /// Import the zone's own NS records, too, which most providers manage themselves.
     pub with_ns: bool,
@@ -229,8 +229,8 @@ impl FileImport {
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
-        // If the ISP line that the server does not know comes from the import's `line` option, do not report the file's
-        // records: the mistake is in the option.
+        // Blame the server's "unknown ISP line" error on the file's records on that line, unless the line came from the
+        // import's `line` option. In that case the option is wrong, not the records.
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);

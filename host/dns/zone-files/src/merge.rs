@@ -69,9 +69,9 @@ fn may_lack_a_value(file: &FileRecords, key: &RecordKey) -> bool {
     types.any(|rtype| file.doubts.contains(&(Some(key.name.clone()), rtype)))
 }
 
-/// Whether a record set may be missing from the file only because its entry could not be imported. That is so if a
-/// failed entry has the set's name, whatever its type. It is also so if a failed entry has an unreadable name, and
-/// either the set's type or an unknown one.
+/// Whether the record set `key` may be among the file's entries that failed to import. A failed entry with a readable
+/// name matches every set of that name. One with an unreadable name matches every set of its type, or every set at all
+/// if its type is unknown too.
 fn may_lack_the_set(file: &FileRecords, key: &RecordKey) -> bool {
     let next = file.doubts.range((Some(key.name.clone()), None)..).next();
     let mut types = [None, Some(key.rtype.clone())].into_iter();

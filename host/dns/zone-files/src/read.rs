@@ -15,8 +15,8 @@ use crate::zone_file::read_zone_file;
 /// The most records of a JSON document, and the most lines of a zone file. A large zone file may have more lines, in
 /// proportion to its size.
 pub(crate) const MAX_ENTRIES: usize = 500_000;
-/// A large zone file may have one line for every this many bytes. The allowance is for signed zones, which have many
-/// lines for each record.
+/// Sets the line limit for a large zone file: its size in bytes divided by this number, and at least `MAX_ENTRIES`. The
+/// limit grows with the size because signed zones have many lines for each record.
 const LINE_BYTES: usize = 32;
 
 pub(crate) fn too_many() -> InvalidValue {
@@ -59,7 +59,8 @@ pub(crate) struct ReadOptions<'a> {
 /// included files.
 #[derive(Clone, Copy, Default)]
 pub struct ImportContext<'a> {
-    /// Whether the zone's provider has no name servers to publish unless the file names them.
+    /// Whether the zone's DNS provider lacks name servers of its own for the zone. If so, the import may take them from
+    /// the file's NS records at the apex.
     pub lacks_name_servers: bool,
     /// Reads the file of an `$INCLUDE` directive. If `None`, the directive is reported as a problem.
     pub include: Option<&'a ReadIncluded<'a>>,
@@ -76,7 +77,8 @@ pub(crate) fn read_file(
     if let Some(format) = WorkbookFormat::of(bytes) {
         return Ok(read_sheets(&format.read(bytes)?, options)?);
     }
-    // Only a table may be in GBK, so each format decodes the bytes again by its own rules.
+    // Decode leniently here, accepting GBK as tables may use it, to detect the file's format. JSON and zone files must
+    // not be in GBK, so they are decoded a second time below with stricter rules.
     let text = decode(bytes.to_vec(), Kind::Table)?;
     let beginning = text.trim_start();
     if beginning.starts_with(['{', '[']) {

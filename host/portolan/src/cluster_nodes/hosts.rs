@@ -52,8 +52,9 @@ impl HostAddresses {
         self.0.lock().get(name).map(|it| it.addresses.clone()).unwrap_or_default()
     }
 
-    /// Keeps resolving the nodes' host names. Returns when a name's addresses change. Also returns after `ROLL_CALL`,
-    /// so that the caller asks again for the names that it still needs and the others expire.
+    /// Re-resolves the nodes' host names periodically, and returns when an address changes. Also returns about once a
+    /// minute, so that the caller can register its names again with `follow`; names that are not registered again
+    /// expire.
     pub(super) async fn moved(&self) {
         let began = Instant::now();
         self.0.lock().retain(|_, it| it.wanted.elapsed() < 2 * ROLL_CALL);

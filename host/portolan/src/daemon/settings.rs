@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 
-/// Applies the group's settings, private networks and the backup schedule, on top of this member's configuration.
+/// Applies two group-wide settings on top of this member's own configuration: the allowed private networks and the
+/// backup schedule.
 pub(super) struct SettingsFollower {
     networks: GroupNetworks,
     backup: BackupOptions,

@@ -24,8 +24,9 @@ impl StreamItem for AuditEntry {
         self.id.clone()
     }
 
-    /// Treats every entry except `last` itself as new: the server resumes the stream after `last`, and ids are ordered
-    /// by time, not by arrival.
+    /// Whether this audit entry comes after `last` in the stream. The server resumes the stream after `last`, so any
+    /// entry with a different id does. Comparing ids by order would be wrong, because entries may arrive out of id
+    /// order.
     fn is_after(&self, last: &Self) -> bool {
         self.id != last.id
     }

@@ -49,8 +49,9 @@ impl Directory {
         &self.path
     }
 
-    /// A copy of the write end of the pipe that the cleanup process reads, to use as a server's stdin. That process
-    /// removes the directory only when all copies are closed.
+    /// Returns a pipe handle that keeps the temporary directory alive: the cleanup process removes the directory only
+    /// when all such handles are closed. Pass it to a server process as stdin, so that it stays open until that server
+    /// exits.
     pub(crate) fn hold(&self) -> io::Result<PipeWriter> {
         self.in_use.try_clone()
     }

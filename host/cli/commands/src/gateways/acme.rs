@@ -53,7 +53,8 @@ pub struct Hook {
     #[arg(value_name = "NAME", requires = "value")]
     name: Option<String>,
     /// The record's value; with KEY_AUTH, the token [default: from CERTBOT_VALIDATION]
-    // The value is base64url, so one in 64 begins with a hyphen.
+    // Allow a leading hyphen in this argument: an ACME challenge value is base64url, so one in 64 begins with a hyphen
+    // and would be taken for a flag.
     #[arg(value_name = "VALUE", allow_hyphen_values = true)]
     value: Option<String>,
     /// The key authorization, which lego passes with EXEC_MODE=RAW
@@ -66,7 +67,8 @@ pub struct Hook {
 }
 
 impl AcmeCommand {
-    /// Runs a hook, which prints nothing, or serves until SIGTERM or SIGINT.
+    /// Adds or removes one ACME DNS challenge record without printing anything, or serves such requests over HTTP
+    /// (lego's `httpreq` protocol) until SIGTERM or SIGINT.
     pub async fn run(self, daemon: impl Daemon) -> Result<(), GatewayError> {
         match self {
             Self::Serve(serve) => {

@@ -69,7 +69,8 @@ fn router(protocol: Protocol, guard: Guard) -> Router {
     let routes = protocol.routes.fallback(not_found);
     routes
         .method_not_allowed_fallback(not_found)
-        // Disable axum's body limit: `admit` has already applied the protocol's own.
+        // Disable axum's limit on request body size, because the middleware `admit` already enforces this gateway's
+        // limit, `protocol.body_limit`.
         .layer(DefaultBodyLimit::disable())
         .layer(from_fn_with_state((Arc::new(guard), protocol.body_limit), admit))
 }

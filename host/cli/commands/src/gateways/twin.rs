@@ -17,7 +17,8 @@ use crate::gateways::records::Records;
 /// A fault to inject into a write to the fake daemon.
 #[derive(Clone)]
 pub(crate) enum Fault {
-    /// Another writer adds this value first.
+    /// Simulates a write conflict: just before the gateway's write arrives, another client adds a record with the given
+    /// value.
     Overtaken(&'static str),
     /// The write succeeds, and another writer removes all records right afterwards.
     Overwritten,

@@ -13,7 +13,8 @@ pub(crate) fn node(port: u16, role: &str) -> NodeView {
     from_value(node).unwrap()
 }
 
-/// The masters `h:1` and `h:3`, with the replicas `h:2` and `h:4`.
+/// A test fixture: a Kvrocks cluster of two shards, with the masters `h:1` and `h:3` and their replicas `h:2` and
+/// `h:4`.
 pub(crate) fn cluster() -> ClusterView {
     let shards = [1, 3].map(|port| {
         json!({

@@ -70,8 +70,8 @@ async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientErro
     Ok((file.name(), package))
 }
 
-/// Formats the name and version of the plugin at `place`, a file or a registry reference. In JSON, `place` is stored
-/// under the key `field`.
+/// Formats a command's output that gives a plugin's name, version and location. `place` is the location, a file path or
+/// a registry reference, and `field` is its key in JSON output.
 pub(super) fn told(as_json: bool, field: &str, place: &str, plugin: &Inspected) -> String {
     let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
     match as_json {

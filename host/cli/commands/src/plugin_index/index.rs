@@ -34,7 +34,8 @@ pub struct PluginIndex {
     pub plugins: Vec<IndexEntry>,
 }
 
-/// The field that every version of the index format has.
+/// The `plugin_index` field of an index file, which holds the format's version number. It can be parsed by itself in
+/// any version of the format.
 #[derive(Deserialize)]
 struct Header {
     plugin_index: u64,

@@ -71,7 +71,8 @@ impl Connection {
         }
     }
 
-    /// Runs a command that asks the group.
+    /// Runs a CLI command that calls the daemons' HTTP API: creates the client session, and blocks until `command`
+    /// finishes.
     pub fn run(
         &self,
         command: impl AsyncFnOnce(&Session) -> Result<(), ClientError>,
@@ -259,7 +260,8 @@ pub fn block_on(command: impl Future<Output = Result<(), ClientError>>) -> Resul
         .build()
         .map_err(|error| ClientError::Failed(format!("cannot start the runtime: {error}")))?;
     match runtime.block_on(command) {
-        // The reader of a stream has closed the pipe, as `head` does.
+        // Treat a broken output pipe as success: the program that reads the output, such as `head`, has only stopped
+        // reading.
         Err(ClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         outcome => outcome,
     }

@@ -54,7 +54,7 @@ mod tests {
             "policy": "even-slots", "score": {"before": 0.5, "after": null},
             "shards": [{"index": 0, "slots": 8192}, "more"], "rejected": []
         });
-        // serde_json keeps keys in alphabetical order.
+        // The expected text lists the keys alphabetically, because `serde_json` sorts the keys of an object.
         let expected = "\
 policy: even-slots
 rejected: none

@@ -58,7 +58,8 @@ pub(crate) async fn show(session: &Session, name: &str) -> Result<(), ClientErro
     session.print(&Reply::from(site), |it| details(&it, Layout::new(session, true)))
 }
 
-/// Adds the field `dns` to each site that DNS steering knows.
+/// Adds a `dns` field to each JSON object in `sites`, holding that site's DNS steering entry from the server. Sites
+/// without such an entry are left unchanged.
 async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), ClientError> {
     let steered = match session.api.call(SiteResource::list()).await {
         Err(error) if error.status() == Some(403) => return Ok(()),

@@ -92,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// Deserializes the items of `list`, taking their missing fields from `usual`.
+    /// Deserializes each JSON object in `list`. The object `usual` supplies default values for missing fields.
     fn with<T: serde::de::DeserializeOwned>(list: Value, usual: Value) -> Vec<T> {
         let items = list.as_array().unwrap().iter().map(|item| {
             let mut fields = usual.as_object().unwrap().clone();

@@ -13,7 +13,8 @@ fn needs_guard(text: &str) -> bool {
     })
 }
 
-/// The text with an apostrophe in front, where a spreadsheet would otherwise compute or convert it.
+/// Prefixes a cell's text with an apostrophe if a spreadsheet would otherwise run it as a formula or convert it. Other
+/// text is returned unchanged.
 pub(super) fn guarded(text: &str) -> String {
     match needs_guard(text) {
         true => format!("'{text}"),

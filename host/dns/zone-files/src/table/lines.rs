@@ -40,8 +40,9 @@ const COUNTRIES: &str = "
     US=美国,UnitedStates,USA UZ=乌兹别克斯坦,Uzbekistan VE=委内瑞拉,Venezuela VN=越南,Vietnam
     ZA=南非,SouthAfrica";
 
-/// The countries that an import recognises as geo-routing lines only after their continent, as in `亚洲_不丹`. By itself,
-/// such a name is DNSPod's own code for the line, and must not be translated.
+/// Less common countries, as `CODE=Chinese name`. An import translates these names to country routing lines only when a
+/// continent precedes them, as in `亚洲_不丹` (Asia, Bhutan). The bare name is kept unchanged, because DNSPod uses it as
+/// its identifier for that line.
 const SMALLER_COUNTRIES: &str = "
     AD=安道尔 AF=阿富汗 AG=安提瓜和巴布达 AL=阿尔巴尼亚 AM=亚美尼亚 AO=安哥拉 AZ=阿塞拜疆 BA=波黑
     BB=巴巴多斯 BD=孟加拉,孟加拉国 BF=布基纳法索 BH=巴林 BI=布隆迪 BJ=贝宁 BM=百慕大 BN=文莱 BO=玻利维亚

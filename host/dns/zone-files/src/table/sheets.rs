@@ -179,7 +179,8 @@ impl Reader<'_> {
     }
 }
 
-/// The zone that a sheet is named after. Recorded exports of Alibaba name their sheets that way.
+/// The DNS zone that a worksheet's name refers to, if any. In real exports from Alibaba Cloud, sheets are named after
+/// their zone.
 fn zone_of_sheet(name: &str, zone: &ZoneName) -> Option<ZoneName> {
     if name.len() == LONGEST_SHEET_NAME && zone.as_str().starts_with(name) {
         return Some(zone.clone());

@@ -17,8 +17,8 @@ pub enum TableError {
     #[error("row {0} has more than {MAX_COLUMNS} columns, the limit for a table")]
     #[message("import-row-more-than-columns-limit", count)]
     TooManyColumns(usize),
-    /// The cells have too much text in total. A small workbook can exceed this, because it stores a text once however
-    /// many cells have it.
+    /// The cells have too much text in total. Even a small file can exceed the limit: a workbook stores a repeated
+    /// string once, but the string counts for every cell that uses it.
     #[error("its cells have more than {MAX_TEXT_MIB} MiB of text, the limit for a table")]
     #[message("import-cells-more-than-mib-text")]
     TooMuchText,

@@ -279,8 +279,8 @@ proptest! {
     #[test]
     fn exported_zone_file_imports_unchanged(sets in vec(any_set(), 1..8), before in vec(any_set(), 0..4)) {
         let sets = ZoneSets::from_iter(sets);
-        // Clear the flag `adopt` in the record sets that exist before the import, because the import would carry it
-        // over and the result would differ from the export.
+        // Clear `adopt` (permission to take over a provider's existing records) in the pre-existing record sets. An
+        // import keeps that flag from the set it replaces, so the result would otherwise differ from the exported sets.
         let before = before.into_iter().map(|(key, set)| (key, DesiredSet { adopt: false, ..set }));
         let text = write(&zone(), &sets, &[DomainName::parse("a.ns.cloudflare.com").unwrap()]);
         let (file, imported) = import(&before.collect(), &text, "default", true);

@@ -34,7 +34,8 @@ pub fn write_zone_file(zone: &ZoneName, sets: &ZoneSets, servers: &[DomainName])
         }));
     }
     for (key, set) in sets {
-        // Look for weights in all sets that differ only in their set ID, because clients see these as one set.
+        // A value without a positive weight is exported as idle if another value in the same DNS answer has one. Look
+        // for such weights in all sets with this name, type and ISP line, because clients see them as one set.
         let mut alike = at_name(sets, &key.name)
             .filter(|(it, _)| (&it.rtype, &it.line) == (&key.rtype, &key.line));
         let is_weighted = !set.values.iter().all(has_share)

@@ -30,7 +30,8 @@ fn from_file(text: &str) -> Result<Loaded, ConfigError> {
     load(Some(file.path()), [], vec![])
 }
 
-/// Why an option or its value was not read, if it was not. An error about a missing second option does not count.
+/// Returns the configuration loader's warning or error if it did not recognise an option or could not parse the file or
+/// a value. Other errors, such as one option requiring another, give `None`.
 fn unread(loaded: Result<Loaded, ConfigError>) -> Option<String> {
     match loaded {
         Ok(loaded) => loaded.warnings.into_iter().find(|it| it.contains("sets no option")),

@@ -40,7 +40,8 @@ impl<'a> IncludedFiles<'a> {
 }
 
 fn text_of(path: &Path) -> io::Result<String> {
-    // Opening a pipe or a terminal would wait for ever.
+    // Refuse anything but a regular file, because reading an included path that is a pipe or a terminal could block for
+    // ever.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }

@@ -28,7 +28,7 @@ pub struct SetFlags {
 }
 
 impl SetFlags {
-    /// Whether any of these flags is given.
+    /// Whether `--allow-empty`, `--dry-run` or `--yes` is given.
     pub(in crate::dns) fn is_any(&self) -> bool {
         self.allow_empty || self.dry_run || self.yes
     }

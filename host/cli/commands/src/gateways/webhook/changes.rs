@@ -210,7 +210,8 @@ impl SetChange {
 }
 
 impl SetState {
-    /// Whether `set` holds this TXT record with which external-dns marks ownership, ignoring which owner it names.
+    /// Whether every value of `set` equals one of the external-dns ownership TXT values in `self`. The comparison
+    /// ignores the owner ID in those values.
     fn is_claim(&self, set: &EditedSet) -> bool {
         let known = &self.contents;
         let is_known = |content| known.iter().any(|it| ownership::is_same_claim(it, content));

@@ -131,9 +131,9 @@ impl Endpoint {
         parsed.transpose().map_err(|_| format!("{PROXIED_PROPERTY} is true or false"))
     }
 
-    /// The value of the endpoint's `proxied` property, which older versions of external-dns pass under the full
-    /// annotation name. None for record types that do not point to servers, because external-dns copies all properties
-    /// to its ownership TXT records too.
+    /// The endpoint's `proxied` property in lower case. Older versions of external-dns pass it under the full
+    /// annotation name. Returns `None` for record types that do not point to servers, such as TXT: external-dns copies
+    /// the property to its ownership TXT records, which cannot be proxied.
     fn proxied_text(&self) -> Option<String> {
         let property = self
             .provider_specific

@@ -49,8 +49,8 @@ pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     (key.rtype.is("TXT") && stored(&claimed) == *key).then_some(claimed)
 }
 
-/// Whether two ownership TXT records of external-dns are equal apart from their owner. With `--migrate-from-txt-owner`,
-/// external-dns names the new owner in the record that it expects to find.
+/// Whether two ownership TXT records of external-dns are equal apart from their owner ID. The ID is ignored because,
+/// with `--migrate-from-txt-owner`, external-dns sends the new ID while the stored record still has the old one.
 pub(super) fn is_same_claim(one: &str, other: &str) -> bool {
     let one = without_owner(one);
     one.is_some() && one == without_owner(other)

@@ -126,7 +126,7 @@ impl<'a> Claim<'a> {
         self.session.fetch(kv::transact(&txn).about(self.key)).await
     }
 
-    /// Returns when the key may have changed since this revision.
+    /// Waits until `key` may have changed since `revision`. If the key cannot be watched, only sleeps briefly.
     async fn change_of(&self, key: &str, revision: Revision) {
         let mut changes = Changes::new(self.session, key, Some(revision));
         while self.may_watch.get() {
