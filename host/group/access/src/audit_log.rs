@@ -112,8 +112,8 @@ impl Access {
         self.queue(entry, EXPORT);
     }
 
-    /// Logs an entry and queues it for the store. `share` is the id suffix that selects its retention quota; a refusal
-    /// gets `REFUSED` instead.
+    /// Logs an audit entry and queues it for the store. `share` is appended to the entry's id and names its category;
+    /// the audit log limits each category separately. A refused request always goes into the category `REFUSED`.
     fn queue(&self, entry: AuditEntry, share: &str) {
         let share = if entry.is_refusal() { REFUSED } else { share };
         let entry = self.stamped(entry, share);

@@ -199,7 +199,8 @@ impl Access {
     /// If the name is unknown, or the store does not answer.
     pub async fn revoke_token(&self, name: &str) -> Result<(), AccessError> {
         if name.contains(PREFIX) {
-            // Do not quote the name in the error: it looks like the secret itself.
+            // The caller has passed what looks like a token's secret instead of its name, so do not quote it in the
+            // error.
             return Err(AccessError::invalid(
                 "name",
                 message!(

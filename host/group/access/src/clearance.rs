@@ -64,10 +64,10 @@ pub struct Clearance {
 }
 
 enum Status {
-    /// The request has not written anything yet.
+    /// The request is authorized for this identity, and has not written to the store yet.
     Granted(Identity),
-    /// The request has made a write while it was still authorized. Its further writes are not checked, so that it is
-    /// not left half done.
+    /// The request has used its authorization for a first write. Its further writes are not checked, so that a revoked
+    /// token cannot leave it half done.
     Used,
     Lost(ClearanceError),
 }
@@ -127,8 +127,8 @@ impl Clearance {
         let Some(mut who) = who else {
             return next.commit(Arc::new(txn)).await;
         };
-        // Put the conditions on the token and the role first, because a transaction reports only the first condition
-        // that fails.
+        // A transaction reports only its first failed condition. Put the conditions on the client's token and role
+        // first, so that the request's own conditions cannot hide a loss of authorization.
         let own = txn.guards.len();
         txn.guards.splice(..0, guards(&who));
         let added = txn.guards.len() - own;
@@ -174,8 +174,8 @@ impl Clearance {
         let known = known.filter(|known| known.modified == who.since);
         let now = cache.admit(known.ok_or(LoginError::Unknown)?, now_ms())?;
         now.may(self.scope, self.verb, Target::Unread)?;
-        // Require the new role to have all rules of the old one. A narrower check is not possible here, because only
-        // the handler knows which keys or zones the request accesses.
+        // The client's role was edited during the request. Continue only if the role still has every rule that it had
+        // before, because only the handler knows which of those rules the request needs.
         let mut rules = who.role().rules.iter();
         let has_them_all = rules.all(|rule| now.role().rules.contains(rule));
         match has_them_all && now.role_since > who.role_since {

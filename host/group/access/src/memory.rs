@@ -55,8 +55,8 @@ impl Budget {
         Self::new([16 * MIB, 16 * MIB, 64 * MIB, 64 * MIB])
     }
 
-    /// The semaphore and the number of permits for a memory reservation. One that exceeds the part of the budget for
-    /// its use takes that whole part.
+    /// Returns the semaphore that limits memory for `usage`, and the number of permits (one per KiB) for `bytes`. The
+    /// number is capped at the semaphore's total.
     fn permits(&self, usage: MemoryUse, bytes: usize) -> (&Semaphore, u32) {
         let (free, all) = &self.0[usage as usize];
         (free, kib(bytes).min(*all))
@@ -140,7 +140,8 @@ impl RequestMemory {
         }
     }
 
-    /// Reserves the memory if both budgets have room now, and returns whether they had.
+    /// Reserves memory without waiting, from both the client's own budget and the budget that all clients share.
+    /// Returns `false` if either is too low.
     pub fn try_take(&self, usage: MemoryUse, bytes: usize) -> bool {
         let own = self.0.own.try_take(usage, bytes);
         let both = own.and_then(|own| Some([own, self.0.all.try_take(usage, bytes)?]));

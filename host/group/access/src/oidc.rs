@@ -38,8 +38,8 @@ pub enum SignIn {
 pub struct AuthorizationCode {
     /// The parameter `code` of the redirect.
     code: String,
-    /// The PKCE secret whose `S256` challenge was sent as both the `code_challenge` and the `nonce` of the
-    /// authorization request.
+    /// The PKCE code verifier. The authorization request carried its `S256` hash as `code_challenge` and also as
+    /// `nonce`, which ties the ID token to this sign-in.
     code_verifier: String,
     /// The `redirect_uri` of the authorization request.
     redirect_uri: String,
@@ -54,7 +54,8 @@ pub enum SignInError {
     /// The identity provider gives no usable answer.
     #[error("{0}")]
     Provider(Message),
-    /// This member has no identity provider configured, or the store has failed.
+    /// Wraps a general `AccessError` that stopped the sign-in, such as a failed store or no configured identity
+    /// provider.
     #[error(transparent)]
     Access(#[from] AccessError),
 }

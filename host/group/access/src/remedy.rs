@@ -29,8 +29,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // The refused route is open to every role (scope `Own`) except those of dyndns routers. So suggest `metrics`,
-        // the least privileged role that may use it.
+        // Every role except that of a dyndns router may use this route. So the hint tells the user to create a token
+        // with the least privileged such role, `metrics`.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }

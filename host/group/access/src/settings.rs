@@ -134,9 +134,9 @@ impl Settings {
         Self::new(member.clone(), self.is_permitted)
     }
 
-    /// Whether this member applies the group-wide settings. In a group that an older release founded, the default is
-    /// not to: such a group relies on its configuration files to keep clients out of private networks, and the settings
-    /// could allow access to those networks.
+    /// Whether this member applies the settings that are stored for the whole group. The default is no if an older
+    /// release created the group: its operators expect only the configuration files to decide whether clients may reach
+    /// private networks, and a stored setting can allow that too.
     fn follows(&self) -> bool {
         self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
     }

@@ -50,8 +50,9 @@ impl fmt::Display for AuditChange {
 }
 
 impl AuditEntry {
-    /// Adds the fields in which two versions of a document differ. Null stands for a version that does not exist.
-    /// `versions` is not called once the summary is full.
+    /// Adds a document's changed fields to this audit entry. `versions` returns the document before and after the
+    /// change, with null where it did not exist. If the entry's list of changes is full, the document is only counted
+    /// as left out.
     pub fn compare(&mut self, document: &str, versions: impl FnOnce() -> (Value, Value)) {
         if self.changes_left_out > 0 {
             self.changes_left_out += 1;

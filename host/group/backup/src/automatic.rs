@@ -109,7 +109,8 @@ impl Backups {
         let _ = self.attachments.set(Box::new(list));
     }
 
-    /// Begins a backup with its attachments. It fails as [`Backup::of`] does.
+    /// Begins a backup of the store, including extra files such as plugin components. Returns the same errors as
+    /// [`Backup::of`].
     pub async fn begin(&self) -> Result<Backup, Error> {
         let backup = Backup::of(&self.member).await?;
         let list = self.attachments.get().filter(|_| self.member.has_feature(Feature::Attachments));

@@ -59,7 +59,7 @@ pub struct Header {
     pub at_ms: u64,
     /// The version of the daemon that made the backup.
     pub written_by: String,
-    /// The number of rows in each space.
+    /// The number of key-value pairs that the backup has in each of the store's key spaces.
     pub rows: BTreeMap<Space, usize>,
     /// The ids of the cluster keys that sealed the backup's secrets; usually one.
     pub keys: Vec<KeyId>,

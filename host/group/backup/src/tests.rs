@@ -40,8 +40,8 @@ async fn a_backup_shows_one_revision_while_writes_go_on() {
         put(&member, &format!("kept/{key}"), vec![7; 100_000]).await;
     }
     let (contents, backup) = loop {
-        // Repeat until the copy of the store's contents and the backup have the same revision, because the member's
-        // background writes can come in between.
+        // Read the store's contents and begin a backup, and retry until both have the same revision. A background write
+        // can come between the two steps.
         let contents = member.contents().await.unwrap();
         let backup = Backup::of(&member).await.unwrap();
         if backup.header().revision == contents.revision() {

@@ -130,7 +130,7 @@ pub enum Error {
     #[message("group-id-given-another-data-directory")]
     IdUsed {
         id: MemberId,
-        /// The next id that was never used.
+        /// The next member id that was never used, which the `IdUsed` error suggests instead.
         next: MemberId,
     },
     /// The member at this address has another data directory than the one that the group added.
@@ -330,7 +330,7 @@ pub enum Error {
     /// An error that only a newer release knows, passed on as the text of the member that raised it.
     #[error("{sentence}")]
     Newer {
-        /// The error message of the member with the newer release.
+        /// The text of an error that this release does not know, as sent by a member that runs a newer release.
         sentence: Message,
     },
     /// A write was refused because replicating it over slow links would delay all later writes for too long. Nothing
@@ -362,7 +362,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Member `id` was removed, and the group goes on with this membership.
+    /// Creates the error that says that member `id` was removed. It lists the addresses of the remaining members in
+    /// `membership`.
     pub(crate) fn removed(id: MemberId, membership: &Membership) -> Self {
         let members = addresses(membership);
         Self::Removed { id, members }

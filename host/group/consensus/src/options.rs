@@ -48,8 +48,9 @@ pub enum StartMode {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// For members in one building or city. Heartbeat 100 ms, election 300 to 350 ms: a lost leader is replaced in
-    /// about 0.7 s. The upper bound is close to the lower one because the lease that blocks elections lasts that long.
+    /// For members in one building or city. Heartbeat 100 ms, election timeout 300 to 350 ms: a lost leader is replaced
+    /// in about 0.7 s. The maximum is kept low because followers refuse to vote for that long after they last heard the
+    /// leader.
     #[default]
     Lan,
     /// For members in several cities, with round trips up to 125 ms. Heartbeat 500 ms, election 2,000 to 2,500 ms.
@@ -135,8 +136,8 @@ impl RaftOptions {
             max_in_snapshot_log_to_keep: self.log_keep,
             // Each purge writes a log record, so entries are purged in batches.
             purge_batch_size: 256.min(self.snapshot_after),
-            // The lag at which a member is sent a snapshot must exceed `snapshot_after`, so that the member is below
-            // that lag once it has the snapshot.
+            // A snapshot is made every `snapshot_after` entries, so it can be that far behind the log. The lag that
+            // triggers sending one must be larger, or a member that has just installed it would be sent another.
             replication_lag_threshold: self.snapshot_after + self.log_keep + 1_000,
             // Keep the backoff short, so that a returning member is noticed in less than a second.
             backoff: "50ms 100ms 200ms ...500ms".into(),

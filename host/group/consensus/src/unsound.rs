@@ -8,8 +8,8 @@
 pub(crate) enum Defect {
     /// Log entries are acknowledged before they are fsynced.
     AcknowledgesBeforeFsync,
-    /// A leader serves reads without asking a quorum whether it still leads, and does not resign either. Otherwise its
-    /// stale reads would show only between the election of its successor and its resignation.
+    /// A deliberate bug for tests: a leader serves reads without confirming its leadership with a quorum. It also never
+    /// resigns, because resigning would leave tests too little time to observe a stale read.
     ReadsWithoutQuorum,
 }
 

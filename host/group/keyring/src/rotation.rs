@@ -75,7 +75,7 @@ pub(crate) type MemberKeys = BTreeMap<MemberId, Result<Vec<KeyId>, Message>>;
 pub(crate) enum Next {
     /// Do nothing: the members are still fetching the keys, or no rotation is in progress.
     Wait,
-    /// A cluster key that members must hold was lost with all members that had it, so continue with the remaining keys.
+    /// Remove a lost encryption key from the list of keys that every member needs, because no member has it any more.
     Forget,
     /// Generate a new key.
     Draw,

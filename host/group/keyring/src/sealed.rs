@@ -65,8 +65,9 @@ impl<'a> Secrets<'a> {
         Self { key, total: 0, outdated: 0, locked: Vec::new() }
     }
 
-    /// Visits one secret. `sealed` is the base64 of what [`ClusterKey::seal`] returned for `context`, and is
-    /// re-encrypted if an older key has sealed it. `name` describes the secret, such as `the password of node a:1`.
+    /// Checks one encrypted secret: counts it, lists it as locked if it cannot be decrypted, and re-encrypts it in
+    /// place if it uses an older key. `sealed` is the base64 of what [`ClusterKey::seal`] returned for `context`.
+    /// `name` describes the secret, such as `the password of node a:1`.
     pub fn visit(&mut self, name: impl FnOnce() -> Message, context: &str, sealed: &mut String) {
         self.total += 1;
         let bytes = BASE64.decode(sealed.as_bytes()).unwrap_or_default();

@@ -14,8 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// A batch of key changes caches a selection for each watched prefix. Together, these selections may take this multiple
-/// of the batch's size; they can exceed the batch because nested prefixes overlap.
+/// For each watched prefix, a batch of key changes caches the changes under that prefix. The cache is limited to this
+/// many times the batch's size. It can be larger than the batch because nested prefixes repeat changes.
 const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;
@@ -31,8 +31,8 @@ pub struct KeyChange {
 }
 
 impl KeyChange {
-    /// Creates a change from an event. `place` is its number among the changes of its revision, or `None` for the last
-    /// one.
+    /// Creates a change from a store event. `place` is the event's number within its revision. Pass `None` for the
+    /// revision's last event, so that a watch resumes after the whole revision.
     pub(crate) fn new(event: &Event, place: Option<usize>) -> Self {
         let mut position = Position::after(event.revision);
         if let Some(place) = place.and_then(|it| it.try_into().ok()) {
@@ -159,7 +159,8 @@ impl Batch {
     }
 }
 
-/// Splits the changes after a position into pieces, in the order in which they happened.
+/// Sorts the changes after the position `after` chronologically, and splits them into chunks of about `PIECE_BYTES` for
+/// delivery to a watcher.
 fn pieces(changes: &[KeyChange], after: Position) -> Vec<Arc<Changes>> {
     let mut changes: Vec<&KeyChange> = changes.iter().filter(|it| it.position > after).collect();
     changes.sort_unstable_by_key(|change| change.position);

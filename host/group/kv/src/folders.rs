@@ -13,7 +13,8 @@ pub(crate) fn folder_of<'a>(key: &'a str, prefix: &str, delimiter: &str) -> Opti
 /// The smallest string that sorts after every string that begins with `prefix`; `None` if there is none.
 pub(crate) fn after_all(prefix: &str) -> Option<String> {
     let mut text = prefix.trim_end_matches(char::MAX).to_owned();
-    // UTF-8 bytes sort like their characters, and a range of `char` skips the surrogates.
+    // Replace the last character with the next valid one; the range skips surrogates. The result also sorts later as
+    // bytes, because UTF-8 preserves the order of characters.
     let next = (text.pop()?..=char::MAX).nth(1)?;
     text.push(next);
     Some(text)

@@ -7,8 +7,9 @@
 //! | `leases/keys/{id}/{key}` | empty | together with the key |
 //! | `leases/of/{key}` | the id | together with the key |
 //!
-//! The records `leases/keys/…` and `leases/of/…` count only while they have the same revision as their key. So any
-//! other write to a key detaches it from its lease, without having to know about leases.
+//! The records `leases/keys/…` and `leases/of/…` attach a user's key to a lease. They are valid only while their
+//! revision equals that key's revision. So any later write to the key detaches it from the lease, without having to
+//! know about leases.
 
 use std::fmt;
 use std::str::FromStr;

@@ -90,8 +90,9 @@ impl Kv {
         Ok(page)
     }
 
-    /// A state in which the listed keys are as they were at the revision `asked`. The current state is used if they
-    /// have not changed since, so that another member can usually continue a list.
+    /// Returns the store's state for the next page of a key listing that began at the revision `asked`. If this member
+    /// kept no snapshot of that revision, the current state is used, provided that the keys to list have not changed
+    /// since.
     async fn state_at(&self, asked: Revision, listing: Listing<'_>) -> Result<State, KvError> {
         if let Some(state) = self.pinned.get(asked) {
             return Ok(state);

@@ -11,7 +11,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// How long a client has to ask for the next page.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// The most snapshots that are kept. Each keeps alive the memory of all data that has been overwritten since.
+/// The maximum number of store snapshots kept for paginated key listings. It is limited because each snapshot keeps
+/// overwritten data in memory.
 const MOST: usize = 64;
 
 /// The kept snapshots by revision, each with the task that drops it after a while.
@@ -31,8 +32,8 @@ impl Pinned {
         });
         let mut all = self.0.lock();
         all.insert(revision, (state, AbortOnDropHandle::new(expiry)));
-        // Evict a snapshot from the middle and not the oldest, so that clients that read only first pages cannot evict
-        // the snapshot of a long export.
+        // Evict the middle snapshot. The oldest may belong to a long export that is still paging, and would otherwise
+        // be pushed out by clients that each read only a first page.
         if all.len() > MOST
             && let Some(middle) = all.keys().nth(MOST / 2).copied()
         {

@@ -217,7 +217,8 @@ fn attach(txn: Txn, state: &State, key: &str, lease: Option<LeaseId>) -> Result<
     Ok(id.attach(txn, key).guard(Space::System, id.granted(), granted.modified))
 }
 
-/// Deletes the lease records that a change of the key makes obsolete, so that they do not pile up under a long lease.
+/// If `key` is attached to a lease, adds the deletion of the two internal records of that attachment to `txn`.
+/// Otherwise they would stay until the lease ends.
 fn detach(txn: Txn, state: &State, key: &Key) -> Txn {
     match Item::find(state, key).and_then(|item| item.lease) {
         Some(id) => txn.delete(Space::System, id.keys() + key).delete(Space::System, lease_of(key)),

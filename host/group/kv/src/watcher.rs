@@ -27,7 +27,8 @@ pub enum WatchUpdate {
 /// A watch of one prefix.
 pub struct Watcher {
     prefix: String,
-    /// The position that the watcher will have reached once `queue` is empty.
+    /// The position in the store's change history that the watcher will have reached once it has delivered everything
+    /// in `queue`.
     position: Position,
     queue: VecDeque<Piece>,
     /// A progress update to deliver before the queued changes.

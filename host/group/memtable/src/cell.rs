@@ -28,7 +28,8 @@ pub struct Revisions {
     pub modified: u64,
 }
 
-/// The reference row against which the rows of a leaf are encoded. It need not be one of them.
+/// The compression reference for one leaf of the table's tree: a key and a value against which the leaf's entries are
+/// compressed. It stays valid even if the entry that it was copied from is gone.
 #[derive(Clone, Default)]
 pub(crate) struct Sample {
     key: Box<[u8]>,
@@ -36,14 +37,17 @@ pub(crate) struct Sample {
     value: Option<Box<[u8]>>,
 }
 
-/// The header of an encoded row: the lengths of its key's prefix and suffix, which a reference row supplies, and of the
-/// middle between them. The middle of the key follows, then [`Meta`], and the value if it is inline.
+/// The header of an encoded table row. A key is stored without the prefix and suffix that it shares with a reference
+/// key, and this gives the lengths of prefix, middle and suffix. It is followed by the key's middle, [`Meta`], and the
+/// value if that is inline.
 #[derive(Serialize, Deserialize)]
 struct KeyLengths {
-    /// The length of the prefix that the key shares with the key of its leaf's reference row.
+    /// The number of leading bytes that are left out of the stored key, because they equal those of the reference key
+    /// used for compression.
     head: usize,
     middle: usize,
-    /// The length of the suffix that the key shares with the key of its leaf's reference row.
+    /// The number of trailing bytes that are left out of the stored key, because they equal those of the reference key
+    /// used for compression.
     tail: usize,
 }
 
@@ -98,8 +102,8 @@ impl Sample {
         Encoded { cell, apart }
     }
 
-    /// Re-encodes a row against this reference row. A value whose encoding does not depend on the reference row is kept
-    /// as it is.
+    /// Re-encodes a table row to use this sample's key and value as its compression reference. If the row's value is
+    /// not compressed against a sample, only its key is re-encoded.
     pub(crate) fn recode(&self, old: &Cell<'_>) -> Encoded {
         let (key, (meta, inline)) = (old.key(), old.meta());
         let is_sampled = match meta.codec {

@@ -49,7 +49,7 @@ pub(crate) struct Leaf {
     ends: Box<[u32]>,
     /// For each row, its value unless that is stored inline. Empty if all values are inline.
     apart: Box<[Option<Bytes>]>,
-    /// How many rows were replaced since the leaf's reference row for compression was chosen.
+    /// How many rows were replaced since this leaf chose the sample row that serves as its compression dictionary.
     replaced: usize,
 }
 
@@ -148,7 +148,8 @@ impl Leaf {
         second
     }
 
-    /// A new leaf with a range of this leaf's rows, compressed against the row at the index `sampled`.
+    /// Copies the range `rows` of this leaf into a new leaf, which uses the row at the index `sampled` as its
+    /// compression dictionary.
     fn part(&self, rows: Range<usize>, sampled: usize) -> Self {
         let Row(sampled) = self.row(sampled);
         let value = self.sample.compresses().then(|| sampled.value());

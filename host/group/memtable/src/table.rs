@@ -115,7 +115,8 @@ impl Table {
         }
     }
 
-    /// The leaf that `first` and `last` both belong to, if they come after all of its rows.
+    /// If the key range from `first` to `last` fits between one leaf's last key and the next leaf, returns the position
+    /// of that first leaf.
     fn gap(&self, first: &str, last: &str) -> Option<Place> {
         let place = self.leaves.place(first);
         let leaf = self.leaves.get(place);

@@ -34,7 +34,8 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
-    /// The keys include multi-byte characters: `é` and `è` share their first byte, `é` and `©` their last.
+    /// The generated keys test prefix and suffix compression in the middle of a UTF-8 character: `é` and `è` share
+    /// their first byte, `é` and `©` their last.
     #[test]
     fn a_table_behaves_like_a_map_and_its_clones_do_not_change(
         compresses: bool,
@@ -73,8 +74,8 @@ proptest! {
         }
     }
 
-    /// The keys share more than the eight bytes that a branch compares at once. Runs fall before, between and on top of
-    /// earlier runs.
+    /// Inserts several sorted batches of keys, which fall before, between and on top of earlier batches. Some keys
+    /// share a prefix longer than the eight bytes that the tree's inner nodes compare at once.
     #[test]
     fn put_ascending_has_the_same_result_as_single_puts(
         compresses: bool,

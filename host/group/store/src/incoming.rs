@@ -27,8 +27,8 @@ struct Transfer {
 }
 
 impl IncomingSnapshot {
-    /// Adds a chunk. The first chunk of a new transfer discards the previous transfer, and starts assembling
-    /// [over](Assembler::over) the `present` state.
+    /// Adds a chunk of a snapshot. The first chunk of a new transfer discards any previous transfer. The snapshot is
+    /// built by updating `present`, the member's current state.
     ///
     /// # Errors
     /// As [`Assembler::push`].

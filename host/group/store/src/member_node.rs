@@ -28,7 +28,8 @@ impl MemberNode {
         Self { addr: addr.into(), incarnation: Some(incarnation) }
     }
 
-    /// Whether `incarnation` is that of the data directory that the group added. True if the group recorded none.
+    /// Whether `incarnation`, the random id of a data directory, matches the id that the group recorded when it added
+    /// this member. Also true if the group recorded none.
     pub fn is(&self, incarnation: Incarnation) -> bool {
         self.incarnation.is_none_or(|known| known == incarnation)
     }

@@ -11,8 +11,8 @@ use crate::raft::{Entry, Payload};
 use crate::types::{Event, Op, Record, Revision, Space};
 use crate::watch::{MAX_BYTES, MAX_EVENTS};
 
-/// The most operations that are recorded as having had no effect, such as those whose guard failed. If there are more,
-/// watches can resume from less far back after a restart.
+/// The maximum length of the list of operations that changed no key. After a restart, the history for watches can be
+/// rebuilt from the log only as far back as this list reaches, so dropping old items shortens that history.
 const MAX_VOID: usize = 2_048;
 /// The most bytes of the log that are read at a start to rebuild the watch history.
 const MAX_READ: u64 = 2 * MAX_BYTES as u64;
@@ -20,8 +20,8 @@ const MAX_READ: u64 = 2 * MAX_BYTES as u64;
 /// The operations on users' keys that had no effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoidOps {
-    /// The log index after which this list of operations without effect is complete. Nothing is known about that entry
-    /// and earlier ones.
+    /// The list covers only log entries after this index. For those, it has every operation on users' keys that changed
+    /// nothing.
     after: u64,
     /// The operations without effect, in order: each is the index of its entry and its position in the transaction.
     ops: VecDeque<(u64, usize)>,
@@ -32,7 +32,8 @@ impl VoidOps {
         Self { after: revision.0, ops: VecDeque::new() }
     }
 
-    /// Drops the listed operations of log entries after `applied`, because those entries will be applied again.
+    /// Cuts this list of operations that changed no key back to the log index `applied`. Later entries will be applied
+    /// again, which lists their operations again.
     pub(crate) fn up_to(mut self, applied: Revision) -> Self {
         self.ops.retain(|(index, _)| *index <= applied.0);
         self.after = self.after.min(applied.0);
@@ -60,8 +61,9 @@ impl VoidOps {
         }
     }
 
-    /// Rebuilds the last changes up to `applied`, oldest first. Also returns the revision after which they are
-    /// complete. The log does not say when a key was created, so `created` is zero in their records.
+    /// Rebuilds recent key changes from the Raft log, up to the revision `applied` and oldest first. Also returns the
+    /// earliest revision from which a watch can resume with them. `created` is zero in their records, because the log
+    /// does not say when a key was created.
     pub(crate) fn replay(
         &self,
         applied: Revision,

@@ -27,8 +27,8 @@ pub fn left(data: &Path) -> u64 {
     fs::metadata(data.join(NAME)).map_or(0, |it| it.len())
 }
 
-/// Restores the file that reserves emergency disk space to its full size, if as much space again stays free. On a file
-/// system without `fallocate`, no space is reserved.
+/// Grows the file that reserves emergency disk space back to its full size, but only if at least `BYTES` stay free
+/// afterwards. On a file system without `fallocate`, no space is reserved.
 pub fn refill(data: &Path) -> io::Result<()> {
     let missing = BYTES.saturating_sub(left(data));
     if missing > 0 && size_and_free(data)?.1 >= missing + BYTES {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How long the log is kept from being purged while a member that receives a snapshot takes its next step: to take a
-/// chunk, to write its checkpoint, or to catch up.
+/// How long purging of the Raft log is suspended after each chunk of a snapshot is sent to a member. The member has
+/// this long to take the next chunk, or to install the snapshot and catch up from the log.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
 /// Says whether the log may be purged. Clones share it.

@@ -38,7 +38,8 @@ pub(crate) struct Changes {
     pub applied: Option<LogId>,
     /// The membership as of the entry `applied`.
     pub membership: StoredMembership,
-    /// The recent operations that changed no key, such as those whose guard failed, as of the entry `applied`.
+    /// The recent operations that changed no key, such as those of failed transactions. They must be skipped when the
+    /// history for watches is rebuilt from the log after a restart.
     pub void: VoidOps,
 }
 

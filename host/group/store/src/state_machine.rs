@@ -81,8 +81,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    /// Declines a snapshot while a snapshot transfer needs the log, because the log is purged only after a new
-    /// snapshot.
+    /// Declines to build a new snapshot while a member is receiving an earlier one, unless forced. A new snapshot would
+    /// let Raft purge log entries that this member needs afterwards.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
         let (log_bytes, live_bytes) = (self.log.disk_bytes(), self.store.live_bytes());
         (force || !self.retention.is_needed(log_bytes, live_bytes)).then(|| self.clone())

@@ -166,7 +166,8 @@ impl Store {
     pub(crate) fn give_back(&self, changes: Changes) {
         let mut unwritten = self.unwritten.lock();
         for (key, record) in changes.rows {
-            // If the key has changed again meanwhile, the newer record stays.
+            // Put the unwritten record back for the next checkpoint, unless a newer change of the same key is already
+            // waiting.
             unwritten.entry(key).or_insert(record);
         }
     }

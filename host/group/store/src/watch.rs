@@ -163,8 +163,8 @@ impl Watch {
         self.take_next(|ring, offset| ring[offset].clone())
     }
 
-    /// Returns the next change if there is one already, with its position among all changes of its revision, counted
-    /// from 1. The position is `None` for the revision's last change.
+    /// Returns the next change without waiting, with its number within its revision, counted from 1. The revision's
+    /// last change has `None` instead, which tells the caller that the revision is complete.
     ///
     /// # Errors
     /// As [`Watch::next`].

@@ -17,8 +17,8 @@ use crate::error::StartError;
 /// The group's certificate authorities, with their sealed keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
-    /// The id of the group that the authorities belong to. `portolan recover` gives the group a new id, which then
-    /// differs from this one.
+    /// The id of the group that these certificate authorities were created for. After `portolan recover` the group has
+    /// a new id, so a mismatch shows that they belong to the old group.
     pub(crate) cluster: ClusterId,
     /// The certificate authority that currently issues members' certificates.
     pub(crate) signing: Fingerprint,

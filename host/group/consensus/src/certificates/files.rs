@@ -19,7 +19,7 @@ use crate::files::write_atomically;
 const AUTHORITIES: &str = "ca.pem";
 const CHAIN: &str = "member.pem";
 const KEY: &str = "member.key";
-/// The file with the authority of a new group. The authority's key is sealed.
+/// The file that holds a new group's certificate authority, with its private key encrypted.
 const FOUNDED: &str = "founded.json";
 
 /// The directory `tls`.

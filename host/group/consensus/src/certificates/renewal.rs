@@ -188,8 +188,8 @@ impl Renewal {
         Ok(())
     }
 
-    /// The group's first authority: the one with which it was founded, whose fingerprint clients may already know, or
-    /// else a new one.
+    /// Returns the certificate authority to store as the group's first. It reuses the one saved on disk when the group
+    /// was created, because clients may know its fingerprint. If none was saved, it generates one.
     fn found(&mut self, member: &Member, cluster: ClusterId) -> Option<Authorities> {
         let group = &member.core().group;
         let key = group.key()?;
@@ -209,9 +209,9 @@ impl Renewal {
     }
 }
 
-/// Stores a new group's initial feature level (which data formats it may write), before its first certificate authority
-/// is stored. A group counts as new if its founder has an authority in a file and its revision is low. That excludes a
-/// group from the first release, which has no such file, and a restored group, whose revision is far ahead.
+/// If the group is new, stores its initial feature level (which data formats it may write). Call this before storing
+/// the first certificate authority. The group is new if this member has the certificate authority file written at its
+/// creation (the first release wrote none) and the revision is below `AHEAD` (a restored group starts above that).
 async fn note_founding(member: &Member) -> Result<(), DocumentError> {
     let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
         && member.state(Consistency::Stale).await?.revision().0 < AHEAD;

@@ -10,12 +10,14 @@ pub(super) const TOLERANCE_MS: u64 = 5_000;
 /// How long a clock jump must persist before a member follows it, if no other member has followed it yet.
 const STEP_LASTS: Duration = Duration::from_secs(60);
 
-/// A reading of another voter's system clock and of the group time that it uses.
+/// The two times that another voter reports: its raw system clock, and that clock corrected to agree with the majority
+/// of voters.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
     pub(super) id: MemberId,
     pub(super) system_ms: i64,
-    /// The voter's time, as corrected towards the majority of clocks; `None` if it has never agreed with a majority.
+    /// The voter's time after correcting it to agree with most voters' clocks. `None` if the voter has never agreed
+    /// with such a majority.
     pub(super) confirmed_ms: Option<i64>,
 }
 
@@ -88,8 +90,9 @@ mod tests {
 
     const DAY: i64 = 86_400_000;
 
-    /// Returns by how much a member shifts its time, first at once and then after a minute. Each of `others` is another
-    /// voter's system clock and its corrected time.
+    /// Returns the correction in milliseconds that a member applies to its time, first immediately and then after a
+    /// minute. `others` has two times for each other voter: its system clock, and the time that it has agreed on with a
+    /// majority, if any.
     fn shifts(
         is_confirmed: bool,
         voters: usize,

@@ -27,8 +27,8 @@ const AT_START: Duration = Duration::from_millis(500);
 /// How long the deletion of old data by its age is suspended after a start, a clock jump or a disagreement between
 /// clocks, because the time may be wrong.
 const SETTLES: Duration = Duration::from_secs(24 * 3_600);
-/// Corrections of the member's time up to this many milliseconds are ignored as measurement noise. The first value
-/// applies when the member follows its own system clock, the second when it follows another member's.
+/// A member does not adjust its time by this many milliseconds or fewer, because that is measurement noise. The first
+/// limit is for adjusting to its own system clock, the second for adjusting to another member's clock.
 const NOISE_MS: (u64, u64) = (5, 1_000);
 
 pub(crate) struct ClockState {
@@ -101,7 +101,8 @@ async fn read(member: &Member, id: MemberId, within: Duration) -> Option<Reading
 async fn promptly<T>(within: Duration, answer: impl Future<Output = T>) -> Option<(T, Duration)> {
     let asked = Instant::now();
     let answer = timeout(within, answer).await.ok()?;
-    // Check the elapsed time despite the timeout: this process may have been suspended with the answer in its socket.
+    // Discard a late answer even if the timeout did not fire. If this process was suspended, the answer may have waited
+    // in the socket, and the time in it is outdated.
     Some((answer, asked.elapsed())).filter(|(_, took)| *took <= within)
 }
 
@@ -163,7 +164,8 @@ fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
             ),
         });
     }
-    // Skip members that use the same time as this one: each of them reports the skew of its own clock.
+    // Look for a member whose system clock and corrected time both differ from this member's time. A member that has
+    // already corrected its time warns about its own system clock.
     let other = clocks.others.iter().find(|it| {
         !agree(it.confirmed_ms.unwrap_or(it.system_ms), time_ms) && !agree(it.system_ms, time_ms)
     })?;

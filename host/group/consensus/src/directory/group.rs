@@ -82,8 +82,8 @@ impl Group {
         self.removed.lock().by_peer = None;
     }
 
-    /// Records the addresses in the latest membership if that excludes this member; pass `None` if it includes this
-    /// member.
+    /// Records whether the Raft log says that this member was removed: `by` has the addresses of the remaining members,
+    /// or is `None` if it was not removed.
     pub(crate) fn set_excluded_by(&self, by: Option<Vec<String>>) {
         self.removed.lock().by_log = by;
     }
@@ -115,8 +115,8 @@ impl Group {
         *self.pending_move.lock() = Some(reason);
     }
 
-    /// Updates the reason why the group does not know this member's new address, unless the group has learned the
-    /// address meanwhile.
+    /// While this member waits for the group to record its new address, replaces the explanation of why that has not
+    /// happened yet. Does nothing once the address is recorded.
     pub(crate) fn update_pending_move(&self, reason: String) {
         if let Some(known) = self.pending_move.lock().as_mut() {
             *known = reason;

@@ -50,8 +50,8 @@ pub(crate) struct MemberFile {
     /// removed.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub admitted: bool,
-    /// The addresses of members that this joining member asks until the group has added it as a voter or learner; empty
-    /// afterwards.
+    /// The addresses to which this member sends its request to join the group. Empty once it has been added as a voter
+    /// or learner.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joining: Vec<String>,
     /// Whether the member was invited as a learner, so that it never asks to become a voter.
@@ -67,11 +67,12 @@ pub(crate) struct MemberFile {
     /// True once this member has a log: from then on a missing log is an error.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub has_log: bool,
-    /// The number and random token of the daemon's latest start in this directory.
+    /// Identifies the daemon's latest start in this directory, by a counter and a random token. It is used to detect an
+    /// old copy of the directory.
     #[serde(default, rename = "run", skip_serializing_if = "Option::is_none")]
     pub boot: Option<Boot>,
-    /// The daemon starts that this directory has reported to the group, oldest first. The start that the group has
-    /// stored must be among them, or the directory is an old copy ([`crate::history::boots`]).
+    /// Each time the daemon starts, it reports an id for that start to the group. This lists those ids, oldest first.
+    /// If the id that the group has stored is missing here, this directory is an old copy ([`crate::history::boots`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reported: Vec<Boot>,
     /// Set once members of the group are known to have committed different Raft entries (diverged histories).
@@ -239,8 +240,8 @@ impl DataDir {
         let mut member: MemberFile = serde_json::from_str(&text).map_err(unreadable)?;
         if format < FORMAT {
             member.format = FORMAT;
-            // Write `member.json` back, to keep the random identity of the data directory that was just generated
-            // because format 1 has none.
+            // Format 1 of `member.json` has no id for the data directory, so reading it has generated a random one.
+            // Write the file back to keep that id.
             self.write_member(&member)?;
         }
         Ok(Some(member))

@@ -13,7 +13,8 @@ use crate::error::Error;
 /// The minimum number of retries of a change, however long each attempt takes. Each lost race means that another change
 /// went through, so this many clients can change one key at the same time in a slow group.
 const RETRIES: u32 = 32;
-/// The minimum time for which a change is retried, so that a fast group can serve more concurrent clients.
+/// A change that loses a race against another write is retried for at least this long. Where writes are fast, that
+/// allows many more attempts than `RETRIES`, so more clients can change one key at once.
 const CONTENDS_FOR: Duration = Duration::from_secs(5);
 /// The pause between attempts after the first `RETRIES`. Without it, an attempt that fails without waiting for the
 /// store would block its thread.

@@ -35,12 +35,12 @@ pub(crate) fn removal_of(member: &Member, caller: MemberId) -> Option<Error> {
     is_removed.then(|| Error::removed(caller, &member.core().effective_membership()))
 }
 
-/// Whether a removed caller may have been added again, by entries that this member has not applied yet. Such a caller
-/// must not be refused: it may be the leader or the only candidate that can win, and this member could then never catch
-/// up.
+/// Whether `caller`, a member known here as removed, may have been added again by log entries that this member has not
+/// applied yet. If so, its Raft requests must be accepted: it may be the leader or the only electable candidate, and
+/// without it this member could never catch up.
 ///
-/// `claimed` returns the last log id that the caller says it has. It is considered only while this member hears no
-/// leader.
+/// `claimed` returns the last log id from the caller's request. While this member hears no leader, a caller whose log
+/// is ahead of this member's counts as possibly added again.
 pub(crate) fn may_have_returned(
     core: &Core,
     caller: MemberId,
@@ -55,8 +55,9 @@ pub(crate) fn may_have_returned(
 
 /// Handles a call from another group that mistakes this member for one of its own.
 ///
-/// If this member founded its group alone and nobody has joined it, the member stops. It has lost its
-/// data, and a second group under its address would take writes that the first one never sees.
+/// This member stops if it created its own group and nobody has joined. The call then shows that it once belonged to
+/// the other group, lost its data directory and started afresh. If it kept running, it would accept writes that its
+/// real group never sees.
 pub(crate) fn handle_other_group(member: &Member, hello: &Hello, theirs: ClusterId) {
     let group = &member.core().group;
     let (Some(asked), Some(ours)) = (hello.to, group.cluster()) else {

@@ -1,11 +1,11 @@
 //! The leader's heartbeats, and its resignation when no majority answers them.
 //!
-//! Heartbeats are triggered here and not by openraft. openraft waits for the reply to a heartbeat for one interval and
-//! ignores a later reply, so on a slow or lossy link it misses a majority that is there. Its interval is therefore set
-//! to the time that a reply may take ([`crate::RaftOptions`]).
+//! This module triggers heartbeats instead of openraft's timer. openraft uses its heartbeat interval as the reply
+//! timeout too, so on a slow or lossy link it would miss replies from a healthy majority. openraft's interval is
+//! therefore configured as a longer reply timeout ([`crate::RaftOptions`]).
 //!
-//! An openraft leader also never steps down by itself when it loses its majority. The followers that it still reaches
-//! would vote for no other candidate, even if they could form a majority with the remaining voters.
+//! This module also makes a leader resign when it loses its majority, which openraft never does. Otherwise the
+//! followers that still hear that leader would refuse to vote for anyone else, and could block an election.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -73,9 +73,9 @@ fn can_elect_without(voters: &[BTreeSet<MemberId>], leader: MemberId) -> bool {
     voters.iter().all(|voters| 2 * others(voters) > voters.len())
 }
 
-/// Makes the leader step down by voting for the lowest id in the next term, which any real candidate of that term
-/// outranks. The Raft core refuses that vote if a majority has answered meanwhile. Returns `None` if the Raft core has
-/// ended.
+/// Makes this leader step down, by sending its own Raft core a vote request for the next term. The request names member
+/// 0, so that any real candidate outranks it. The core refuses it if a majority has answered a heartbeat meanwhile.
+/// Returns `None` if the core has ended.
 async fn resign(raft: &Raft) -> Option<()> {
     let (term, last) = raft
         .with_raft_state(|state| (state.vote_ref().leader_id.term, state.log_ids.last().copied()))

@@ -53,7 +53,7 @@ pub(crate) struct BootRecord {
 }
 
 impl BootRecord {
-    /// Whether both records of a member's start come from the same write to the store.
+    /// Whether both records describe the same start of a daemon and were stored at the same revision.
     pub(crate) fn is(&self, other: &Self) -> bool {
         self.revision == other.revision && self.last.boot == other.last.boot
     }
@@ -79,16 +79,16 @@ pub(crate) fn last_of(state: &State, id: MemberId, incarnation: Incarnation) -> 
 /// Records a new start of the daemon in its `member.json`.
 pub(crate) fn begin(file: &mut MemberFile, boot: Boot) {
     if file.reported.is_empty() {
-        // The directory has no list of reported starts yet. Begin the list with the previous start, which an older
-        // release may have reported.
+        // `member.json` does not yet list which daemon starts were reported to the group. Begin that list with the
+        // previous start, because an older release may have reported it without listing it.
         file.reported.push(file.boot.unwrap_or(boot));
     }
     file.boot = Some(boot);
 }
 
-/// Whether a data directory is an old copy: `known`, the member's latest start according to the group, is missing from
-/// the starts that the directory has reported. A `known` start that is older than the whole list does not count,
-/// because it comes from a member that lags.
+/// Whether a data directory is an old copy. `reported` lists the daemon starts that it has announced to the group, and
+/// `known` is the latest start that another member knows of. The directory is old if `known` is not listed, unless
+/// `known` predates the whole list, which only means that the other member is out of date.
 pub(crate) fn has_forgotten(reported: &[Boot], known: Boot) -> bool {
     let first = reported.first();
     first.is_some_and(|first| first.has_forgotten(known)) && !reported.contains(&known)
@@ -129,8 +129,8 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
     if known.as_ref().is_some_and(|it| it.is_forgotten_by(group)) {
         return Ok(false);
     }
-    // List this start in `member.json` before writing it to the store, because that write may commit even if it reports
-    // an error.
+    // List this start in `member.json` before writing it to the store. That write may commit even if it reports an
+    // error, and a start that only the store knows would make this directory look like an old copy.
     let listed = group.update(|file| {
         let is_known = |it: &Boot| known.as_ref().is_some_and(|known| known.boot == *it);
         let outdated = file.reported.iter().position(is_known).unwrap_or(0);

@@ -11,12 +11,13 @@ use crate::directory::Group;
 pub(crate) struct Divergence {
     /// The member whose history should be kept: it has the writes that the other history lacks.
     pub keep: Branch,
-    /// A member that has continued without the writes that `keep` has.
+    /// A member whose Raft history has diverged: it lacks committed writes of the member whose data should be kept
+    /// (`keep`).
     pub other: MemberId,
     /// The last entry that the member `other` is known to have committed.
     pub other_entry: u64,
-    /// Whether the two members have compared summaries of their Raft histories. If not, the divergence was found when
-    /// the member `keep` refused entries from its leader.
+    /// How the diverged Raft histories were found: `true` if two members compared summaries of their histories, `false`
+    /// if a follower received entries that contradict its committed ones.
     pub compared: bool,
 }
 
@@ -61,8 +62,8 @@ impl Group {
         self.history.divergence.read().clone()
     }
 
-    /// Permanently stops this member from serving, because members have committed different entries. If a divergence is
-    /// already known, the report with the higher rank is kept.
+    /// Permanently stops this member from serving, because members have committed different Raft entries. Of several
+    /// reports of that, the one with the greatest `rank` is kept, so that all members settle on the same report.
     pub(super) fn halt(&self, found: Divergence) {
         {
             let mut known = self.history.divergence.write();

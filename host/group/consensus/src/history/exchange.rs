@@ -19,7 +19,8 @@ use crate::options::RaftOptions;
 use crate::peers::{Link, LinkError, RpcRequest};
 
 const TOPIC: &str = "history";
-/// The pause between two exchanges of Raft history summaries with the other members, unless an election may be near.
+/// The usual pause between comparisons of this member's Raft history with the other members'. The pause is only one
+/// heartbeat when it is urgent, for example before an election.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How another member has answered an exchange of history summaries.
@@ -63,8 +64,8 @@ pub(crate) async fn check(
         outcome == ExchangeOutcome::LaterBoot
             || match_index::has_forgotten(last, log.was_torn(), confirmed)
     });
-    // If members are known to have committed different entries, start even from an old copy of the data directory, so
-    // that the operator can inspect every directory.
+    // Normally refuse to start from an old copy of the data directory. Allow it if the members' Raft histories are
+    // already known to have diverged, because the operator then needs to inspect every member's data.
     match is_old && group.divergence().is_none() {
         true => Err(group.old_copy()),
         false => Ok(()),
@@ -108,7 +109,8 @@ pub(crate) async fn follow(member: WeakMember) {
     }
 }
 
-/// Exchanges history summaries with all other members that are not in `compared`.
+/// Exchanges a summary of the Raft history with each other member, to detect conflicting committed entries. Skips the
+/// members in `compared`, which were already checked.
 async fn round(member: &Member, compared: &BTreeSet<MemberId>) -> Vec<(MemberId, ExchangeOutcome)> {
     if member.core().removed().is_some() {
         return Vec::new();

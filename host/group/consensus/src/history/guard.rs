@@ -32,8 +32,9 @@ impl HistoryChecker {
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<(), Error> {
         if let Some(applied) = self.store.last_applied() {
-            // Check only the two entries nearest to the last applied one, before and after it. If those two agree with
-            // this member's log, all entries do.
+            // Look for conflicts with committed history in just two of the request's entries: the last one up to this
+            // member's applied index, and the first one after it. By Raft's log matching property, the other entries
+            // need no check.
             let entries = &request.entries;
             let (up_to, after) =
                 entries.split_at(entries.partition_point(|it| it.log_id.index <= applied.index));
@@ -68,9 +69,9 @@ impl HistoryChecker {
     }
 
     fn contradicted_by(&self, vote: &Vote, applied: LogId, committed: Option<LogId>) {
-        // Ignore a former leader: it may have entries that were never committed, and the Raft core refuses it anyway.
-        // This member's vote is read after `applied`, so the vote is not older than the leader that committed that
-        // entry.
+        // Do not report diverged histories if the conflicting entries come from a deposed leader: they may never have
+        // been committed, and Raft rejects them anyway. The stored vote is read after `applied`, so it is recent enough
+        // to recognize such a leader.
         let leader = vote.leader_id();
         let is_replaced = self.log.vote().is_some_and(|it| it.leader_id() > leader);
         if is_replaced || leader < applied.committed_leader_id() {

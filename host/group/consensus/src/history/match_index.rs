@@ -17,15 +17,15 @@ use crate::options::RaftOptions;
 use crate::peers::{Link, RpcRequest};
 
 const TOPIC: &str = "confirmed";
-/// How many heartbeat intervals a starting member waits for members that do not answer. Each interval leaves time for
-/// the round trips of a new connection, however far apart the members are.
+/// At startup, a member asks the others whether its data directory is outdated. This is the timeout for their answers,
+/// in heartbeat intervals, so that it grows with the distance between members.
 const TIMEOUT_HEARTBEATS: u32 = 5;
-/// How often a member copies the match indexes from its leader. Progress since the last copy is lost if that leader is
-/// lost.
+/// How often a member fetches the leader's Raft match indexes, which are used to detect outdated data directories even
+/// after the leader is gone.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How many acknowledged entries a log may lack if its last record was torn, which means that a disk has lied about an
-/// fsync. The leader sends them again, and until then [`crate::history`] keeps the member from voting for a candidate
-/// without them.
+/// If a log's last record was only partly written, the log may lack this many acknowledged entries without being
+/// rejected as an old copy. That happens when a disk lies about an fsync. Until the leader resends the entries,
+/// [`crate::history`] keeps the member from voting for a candidate that lacks them.
 const TORN: u64 = 16;
 
 /// For each member, the last committed entry that it is known to have on its disk. Entries that are not
@@ -111,7 +111,8 @@ pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -
     confirmed.is_some_and(|confirmed| confirmed > last + forgiven)
 }
 
-/// Asks another member for this member's match index: the last entry that this member has acknowledged.
+/// Asks the member behind `link` for the index of the last committed entry that this member is known to have
+/// acknowledged to a Raft leader.
 pub(crate) async fn ask(group: &Group, link: &Link, rpc_timeout: Duration) -> Option<u64> {
     let question = RpcRequest::new(TOPIC, Vec::new());
     let answer = link.call(&question, rpc_timeout).await.ok()?;

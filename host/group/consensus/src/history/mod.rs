@@ -32,13 +32,14 @@ pub(crate) use divergence::Divergence;
 pub(crate) use exchange::{answer, check, follow};
 pub(crate) use summary::HistoryChecker;
 
-/// What this member has learned of the group's history from others.
+/// What this member has learned from the others about which Raft entries are committed, and whether their logs have
+/// diverged.
 #[derive(Default)]
 pub(crate) struct History {
     /// The last entry that is known to be committed, and the member that reported it.
     committed: Mutex<Option<(LogId, MemberId)>>,
-    /// Whether this member's log lacks an entry that is known to be committed. Set only until the group has recorded
-    /// this start of the member.
+    /// Whether this member's log lacks an entry that is known to be committed. It applies only during startup, until
+    /// the member has written its start record to the store.
     behind: AtomicBool,
     /// Whether the group has recorded this start of the member.
     recorded: AtomicBool,
@@ -58,7 +59,8 @@ impl History {
         !self.behind.load(Ordering::Acquire) && self.divergence.read().is_none()
     }
 
-    /// The reason why this member does not campaign, if that is a committed entry missing from its log.
+    /// If this member cannot stand for election because its log lacks a committed entry, returns a message that says
+    /// so.
     pub(crate) fn lag_reason(&self) -> Option<Message> {
         let (entry, member) = (*self.committed.lock())?;
         self.behind.load(Ordering::Acquire).then(|| {
@@ -67,7 +69,8 @@ impl History {
         })
     }
 
-    /// Notes that the group has recorded this start of the member.
+    /// Notes that the record of this daemon's current start is committed in the store. From then on, a lagging log does
+    /// not keep this member from standing for election.
     pub(crate) fn mark_recorded(&self) {
         self.recorded.store(true, Ordering::Release);
     }

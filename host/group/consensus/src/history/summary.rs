@@ -23,10 +23,10 @@ pub(super) struct HistorySummary {
     /// Checksums of the member's last applied entry and of the last entry in its log. Log ids alone are not enough: an
     /// old copy may be elected in the same term a second time, and then writes other entries under the same ids.
     checksums: Vec<(LogId, u32)>,
-    /// The last entry that the member knows to be committed, on any member.
+    /// The last Raft entry that the member knows to be committed, even if its own log lacks that entry.
     committed: Option<LogId>,
-    /// The time of the latest member start in this history, in milliseconds since 1970. Of two diverged histories, the
-    /// one that began with the start of an old copy has the later time.
+    /// When any member's daemon last started, according to this Raft history, in milliseconds since 1970. If starting a
+    /// member from an old copy of its data has forked the history, that fork has the later time.
     last_start_ms: u64,
     divergence: Option<Divergence>,
 }
@@ -105,8 +105,8 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // For the time of the latest member start, also count this member's own start if a leader was elected since:
-        // the store may not have recorded that start yet.
+        // Find the last time that any member's daemon started. Include this daemon's own start if a leader was elected
+        // since then, because the store may not have recorded it yet.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);
@@ -161,8 +161,8 @@ impl HistoryChecker {
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {
-                // Trust the log only if it has the applied entry. While a snapshot is installed, the log may still have
-                // entries that were never committed.
+                // Compare `other` with the local log only if that log contains the last applied entry. Otherwise a
+                // snapshot is being installed, and the log may still hold entries that were never committed.
                 let id_at = |index| self.log.entry(index).map(|entry| entry.log_id);
                 id_at(applied.index) == Some(applied)
                     && id_at(other.index).is_some_and(|ours| ours != other)
@@ -172,8 +172,8 @@ impl HistoryChecker {
     }
 }
 
-/// Whether `other` can be in one log with `applied`, judging by their ids alone: along a log, leader ids never
-/// decrease. `None` if only the log can tell.
+/// Whether the Raft log ids `other` and `applied` can belong to the same history, given that the leader id never
+/// decreases as the index grows. Returns `None` if the ids alone cannot decide that.
 fn is_in_order(applied: LogId, other: LogId) -> Option<bool> {
     let leaders = other.committed_leader_id().cmp(applied.committed_leader_id());
     match (leaders, other.index.cmp(&applied.index)) {

@@ -54,7 +54,8 @@ impl DiskBudget {
         self.expendables.lock().push(Box::new(list));
     }
 
-    /// Counts up to `bytes` of an unfinished file as free space, because it will replace a file of that size.
+    /// Notes that the file `unfinished`, which is still being written, will replace an old file of `bytes`. Up to that
+    /// much of its size counts as free space, because deleting the old file will give the space back.
     pub fn expect_replacement(&self, unfinished: PathBuf, bytes: u64) {
         let is_here = unfinished.parent().and_then(device_of) == device_of(&self.data);
         *self.replacement.lock() = is_here.then_some((unfinished, bytes));
@@ -111,8 +112,8 @@ impl DiskBudget {
         }
         let (room, live) = (self.measure()?, self.live.load(Ordering::Relaxed));
         let afterwards = (space_for(live) + bytes).saturating_sub(room.free + room.used + replaced);
-        // While the new file is written, also leave room for rewriting the checkpoint (the store's on-disk copy of its
-        // state).
+        // While the requested file of `bytes` is being written, the disk must also have room to rewrite the checkpoint
+        // (the store's on-disk copy of its state).
         let meanwhile = (bytes + live + 2 * reserve::BYTES).saturating_sub(room.free);
         Ok(afterwards.max(meanwhile))
     }

@@ -22,7 +22,7 @@ const BELIEVED_FOR: Duration = Duration::from_secs(4);
 const RESERVE: u64 = 16 << 20;
 /// With more free space than this, a disk is not nearly full, however large it is.
 pub(super) const PLENTY: u64 = 1 << 30;
-/// The daemon's own writes of at most this size are never refused.
+/// The disk space check never refuses the daemon's internal writes of up to this many bytes.
 const SMALL: u64 = 64 << 10;
 /// How long a large write waits for an oversized Raft log to be purged.
 const PURGED_WITHIN: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ impl DiskRoom {
         if self.is_full() { 0 } else { self.free + self.used + self.expendable }
     }
 
-    /// The size of live data up to which users' writes are accepted.
+    /// How many bytes of data the store can hold on this disk before it refuses users' writes.
     pub fn capacity(self) -> u64 {
         capacity(self.space())
     }

@@ -233,8 +233,9 @@ fn open_log(group: &Group, file_bytes: u64, telemetry: &Telemetry) -> Result<Log
     Ok(log)
 }
 
-/// Opens the checkpoint. A damaged or missing one is set aside once there is a replacement: the log if it
-/// is complete, otherwise another member's state.
+/// Opens the checkpoint (the store's on-disk state). If it is damaged or missing, the state is rebuilt from the Raft
+/// log if that is complete, or else fetched from another member. The damaged files are moved aside only once a
+/// replacement is available.
 async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, State), StartError> {
     let path = group.dir.state();
     let purged = log.purged();

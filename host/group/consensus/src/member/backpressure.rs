@@ -22,8 +22,8 @@ const CARRIED_WITHIN: Duration = Duration::from_secs(30);
 const SMALL: u64 = 16 << 10;
 /// How many bytes may be queued without measuring the links.
 const UNMEASURED: u64 = 512 << 10;
-/// A link's rate is trusted once it was measured over at least 1/`SAMPLE_SHARE` of the queued bytes, because a short
-/// burst passes faster than a long transfer.
+/// To predict how long queued writes take to send, a link's throughput must have been measured on at least
+/// 1/`SAMPLE_SHARE` as many bytes. A smaller sample would overestimate it, because short bursts are faster.
 const SAMPLE_SHARE: u64 = 16;
 /// The most bytes (`PADDING_BYTES`) and the longest time (`MEASURED_WITHIN`) that are spent on measuring a link.
 const PADDING_BYTES: usize = 2 << 20;
@@ -47,8 +47,8 @@ impl Route {
         Self { sets, links }
     }
 
-    /// How many bytes can reach a majority in time, using only rates measured over at least `sample` bytes. Zero if no
-    /// majority has such a rate.
+    /// How many bytes can be sent to a majority of members within `CARRIED_WITHIN`, at the links' measured throughput.
+    /// A link that was measured on fewer than `sample` bytes counts as carrying nothing.
     fn capacity(&self, sample: u64) -> u64 {
         majority_has(&self.sets, |id| {
             let Some((_, link)) = self.links.iter().find(|(other, _)| *other == id) else {
@@ -81,7 +81,8 @@ impl Route {
             () = known => {}
         }
         match (self.capacity(1), waiting()) {
-            // Accept the write if no rate is known: members that are down or of an older release cannot be measured.
+            // Accept the write if the throughput of the links to a majority is unknown. Links to members that are down
+            // or run an older release cannot be measured.
             (0, _) => Ok(()),
             (capacity, waiting) if capacity >= bytes + waiting => Ok(()),
             (capacity, waiting) => Err(Error::LinkTooSlow {
@@ -104,7 +105,8 @@ fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64
     sets.iter().filter_map(of_set).min().unwrap_or(0)
 }
 
-/// Checks, as the leader, that a write of this size would reach a majority in time.
+/// On the leader, refuses a write of `bytes` if the links' measured throughput is too low to send it and the queued
+/// writes to a majority within `CARRIED_WITHIN`.
 ///
 /// # Errors
 /// [`Error::LinkTooSlow`] if the write would not arrive in time.

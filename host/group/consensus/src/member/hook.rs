@@ -14,7 +14,8 @@ use crate::peers::{Forward, ForwardReply};
 
 /// Intercepts the transactions of a `Member` handle on their way to the leader.
 pub trait WriteHook: Send + Sync {
-    /// Is called for each transaction of the handle, and passes it on to `next`.
+    /// Intercepts each transaction written through the `Member` handle that has this hook. The hook commits the
+    /// transaction by passing it to `next`.
     fn write<'a>(&'a self, txn: Txn, next: Committer<'a>)
     -> BoxFuture<'a, Result<Revision, Error>>;
 
@@ -33,7 +34,8 @@ pub struct Author {
     pub via: Option<&'static str>,
 }
 
-/// Passes a transaction on from a [`WriteHook`] to the leader.
+/// The object that a [`WriteHook`] calls to commit the transaction that it has intercepted. It sends the transaction to
+/// the leader.
 #[derive(Clone, Copy)]
 pub struct Committer<'a>(pub(super) &'a Member);
 

@@ -13,16 +13,18 @@ use tokio::time::{Instant, timeout_at};
 /// The longest wait for more writes to batch, counted from the end of the last round of replication. Timers may add
 /// another millisecond.
 const LONGEST: Duration = Duration::from_millis(1);
-/// The most rounds of replication that start without waiting for more writes, before waiting is tried again.
+/// The leader briefly delays a batch of writes to collect more, and backs off when that does not help. This caps the
+/// backoff: the number of batches that are sent without delay before delaying is tried again.
 const MAX_BACKOFF: u32 = 63;
 
 #[derive(Default)]
 pub(super) struct Linger {
-    /// The previous round of replication, whose writers are expected to write again; `None` if the next round does not
-    /// wait for them.
+    /// Statistics of the previous batch of writes. Its clients are likely to write again at once, so the next batch
+    /// waits briefly to include them. `None` if the next batch does not wait.
     last: Option<LastRound>,
     backoff: u32,
-    /// How many more rounds of replication start without waiting for further writes, because of the backoff.
+    /// How many more batches of writes are replicated at once, without the short delay that collects further writes,
+    /// because that delay did not help recently.
     skips: u32,
 }
 
@@ -35,8 +37,8 @@ struct LastRound {
 }
 
 impl LastRound {
-    /// Whether it paid off to delay the next batch of writes for this batch's writers: at least half of them wrote
-    /// again, within twice the time that this batch took. `taken` is the size of the next batch.
+    /// Whether delaying the next batch of writes helped to fill it. It did if at least half of this round's clients
+    /// sent another write, within twice this round's duration. `taken` is the number of writes in the next batch.
     fn was_worth_waiting_for(&self, taken: usize) -> bool {
         taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
     }
@@ -80,8 +82,8 @@ mod tests {
 
     use super::*;
 
-    /// Simulates a batch of `answered` writes, after which `back` of the writers write again, one by one. Returns the
-    /// size of the next batch, and whether that batch was delayed.
+    /// Simulates replicating a batch with one write from each of `answered` clients, of which `back` then send another
+    /// write. Returns the size of that second batch, and whether it was delayed to collect them.
     async fn round(
         linger: &mut Linger,
         took: Duration,
@@ -116,8 +118,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_that_does_not_pay_becomes_rare_until_it_pays_again() {
-        // Waiting for more writes does not pay if too few writers write again, or if replicating a batch takes much
-        // less time than the wait.
+        // Delaying a batch to collect more writes does not help in two cases: fewer than half of the clients send
+        // another write, or replication is much faster than the delay.
         for (took, back) in [(LONGEST, 7), (Duration::ZERO, 15)] {
             let (mut linger, mut late) = (Linger::default(), vec![]);
             for number in 0..254 {

@@ -161,8 +161,8 @@ impl Member {
         Self(inner, Destination::Leader)
     }
 
-    /// The handle for the daemon's own work. It writes to the real store, and its transactions pass through no
-    /// request's write hook.
+    /// Returns a `Member` handle for the daemon's internal work. It writes straight to the replicated store, bypassing
+    /// any per-request interception of writes (`WriteHook`) that `self` has.
     #[must_use]
     pub fn direct(&self) -> Self {
         Self::of(Arc::clone(&self.0))
@@ -185,7 +185,7 @@ impl Member {
         CertificateManager { member, core }
     }
 
-    /// Reports whether this member can serve, and shuts it down.
+    /// Returns the interface for checking this member's readiness and for shutting it down.
     pub fn lifecycle(&self) -> Lifecycle<'_> {
         Lifecycle { member: self, core: self.core(), state: &self.0.lifecycle }
     }

@@ -32,8 +32,8 @@ const ALL_EVERY: Duration = Duration::from_millis(250);
 /// A voter's answer counts as late after twice the usual time plus this margin.
 const GRACE: Duration = Duration::from_millis(2);
 
-/// The leader's state at the last successful quorum check, and the majority of voters that answered that check
-/// quickest.
+/// Caches the result of the leader's last check that a majority still follows it: its vote, commit index and
+/// membership, and the voters that answered first. The next check can then ask only those voters.
 #[derive(Default)]
 pub(crate) struct QuorumCheck(Mutex<Option<(Claim, Quickest)>>);
 
@@ -65,8 +65,8 @@ impl Claim {
         is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
     }
 
-    /// Whether the captured vote, commit index and membership are still those of the Raft core. Comparing the log and
-    /// the vote is enough, because the core can commit, or change the voters, only with a log entry.
+    /// Whether this snapshot of the leader's vote, commit index and membership is still up to date. It is enough to
+    /// compare the vote and the last log entry, because the other two cannot change without a new entry.
     fn is_current(&self, log: &LogStore) -> bool {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }
@@ -95,8 +95,8 @@ impl QuorumCheck {
     /// Confirms that this member still leads, and returns the index of the entry that a read must wait for.
     pub(crate) async fn read_index(&self, member: &Member) -> Result<u64, Error> {
         member.core().check_history()?;
-        // Take the list of the quickest voters out of the cache, so that all voters are asked next time if this check
-        // fails.
+        // Leadership is normally confirmed by asking only the voters that answered fastest last time. Remove that list
+        // from the cache, so that all voters are asked next time if this confirmation fails.
         let known = self.0.lock().take();
         let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |(_, it)| it.took);
         let by_heartbeat = || Box::pin(member.confirm_as_leader());

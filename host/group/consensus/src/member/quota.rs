@@ -11,8 +11,8 @@ use crate::member::Member;
 
 /// The daemon's own data may exceed the store's size limit by that limit divided by this number.
 const RESERVE_PART: u64 = 8;
-/// The least amount, in bytes, by which the daemon's own data may exceed the store's size limit. It is more than the
-/// default size of the audit log, which any client can fill.
+/// The minimum extra space, in bytes, that the daemon's internal data gets on top of the store's size limit. It is
+/// larger than the audit log's default size, because any client can fill that log.
 const MIN_RESERVE: u64 = 256 << 20;
 /// From this share of the limit on, the store is nearly full.
 const NEARLY_FULL_PERCENT: u128 = 80;
@@ -22,7 +22,7 @@ const NEARLY_FULL_PERCENT: u128 = 80;
 pub struct Quota {
     /// The live data of the users' keys, leases and locks, in bytes.
     pub users: u64,
-    /// The daemon's own live data, in bytes.
+    /// The size in bytes of the daemon's internal keys and values in the store.
     pub daemon: u64,
     /// The configured `limits.max_live_bytes`.
     pub limit: u64,
@@ -34,7 +34,8 @@ impl Quota {
         self.users + self.daemon
     }
 
-    /// How far the daemon's own data may exceed the limit, in bytes.
+    /// The extra bytes that the daemon's internal data may use on top of the store's size limit,
+    /// `limits.max_live_bytes`.
     pub fn reserve(self) -> u64 {
         MIN_RESERVE.max(self.limit / RESERVE_PART)
     }
@@ -49,9 +50,9 @@ impl Quota {
         self.used() >= self.limit
     }
 
-    /// Whether the daemon's own data has used up its allowance above the store's size limit, and so must not grow
-    /// either. Users' data beyond the limit does not count: it comes from concurrent writes, or from before the limit
-    /// was lowered.
+    /// Whether even the daemon's internal data must stop growing, because the store has reached its size limit plus the
+    /// extra space reserved for that data. Users' data counts only up to the limit; it can be larger after concurrent
+    /// writes or a lowered limit.
     pub fn is_reserve_spent(self) -> bool {
         self.users.min(self.limit) + self.daemon >= self.limit.saturating_add(self.reserve())
     }

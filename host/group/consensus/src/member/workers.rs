@@ -53,7 +53,8 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker that no member lists, for work that runs without a member.
+    /// Creates a status reporter for a background task that runs without a `Member`. It does not appear in any member's
+    /// list of workers.
     pub fn unlisted(name: &str) -> Self {
         Workers::default().start(name.to_owned())
     }

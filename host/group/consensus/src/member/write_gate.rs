@@ -18,13 +18,13 @@ use tokio::time::Instant;
 
 use super::linger::Linger;
 
-/// The most entries in one round of replication, and in one message.
+/// The maximum number of log entries in one batch of replication, and in one message.
 pub(crate) const ROUND: usize = 1_024;
 /// A round of replication takes no more writes once it has this many bytes, because the Raft core encodes it without
 /// yielding.
 const ROUND_BYTES: u64 = 1 << 20;
-/// The longest time that a round of replication delays the next one. A slower round is waiting for distant members, or
-/// has no majority.
+/// The maximum time that a batch of writes waits for the previous batch to commit. The wait is capped because that
+/// batch may be slow, if members are far away or no majority answers.
 const HOLDS_FOR: Duration = Duration::from_millis(5);
 
 type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError>>;

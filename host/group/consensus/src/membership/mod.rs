@@ -184,7 +184,8 @@ impl<'a> MembershipManager<'a> {
         })
     }
 
-    /// Has the next leader continue a membership change, which that leader may already have completed by itself.
+    /// Forwards an unfinished membership change to the new leader after a handover. If the change removes a member and
+    /// the new leader has already removed it, that counts as success.
     async fn pass_on(self, request: Forward) -> Result<ForwardReply, Error> {
         match (self.member.submit(request.clone()).await, request) {
             (Err(gone @ Error::NotMembers { .. }), Forward::RemoveMember(id)) => {

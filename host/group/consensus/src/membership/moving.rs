@@ -34,7 +34,8 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 const RECORDED_WITHIN: Duration = Duration::from_secs(65);
 /// The delay before a moved member announces its address to the group again.
 const RETRY: Duration = Duration::from_secs(1);
-/// While the group has not recorded the move, a warning is logged once in this many attempts.
+/// A member with a new address keeps asking the group to record that address. It logs a warning once per this many
+/// failed attempts.
 const REMIND_EVERY: u32 = 10;
 
 impl MembershipManager<'_> {
@@ -145,7 +146,7 @@ impl MembershipManager<'_> {
                 )
             }
             (Err(_), Some(refusal)) => refusal,
-            // No other daemon answers at the member's new address, which is the usual case.
+            // The new address is free, because no other daemon answers there. This is the usual case.
             _ => return Ok(()),
         };
         Err(Error::CannotMove { id, addr: addr.to_owned(), reason })
@@ -154,7 +155,7 @@ impl MembershipManager<'_> {
 
 /// Registers the handler that tells other members the number and token that identify this process.
 pub(crate) fn answer(member: &Member) {
-    // postcard cannot fail on numbers.
+    // Ignoring the error is safe: serializing numbers with `postcard` cannot fail.
     let boot = postcard::to_stdvec(&member.core().group.file().boot).unwrap_or_default();
     member.on_ask(TOPIC, move |_| {
         let boot = boot.clone();
@@ -230,8 +231,8 @@ pub(crate) async fn announce(member: WeakMember, old: String) {
     }
 }
 
-/// Has the leader record this member's new address. The leader cannot have called this member there yet, so the request
-/// goes to any member, which forwards it.
+/// Asks the leader to record this member's new address. The leader still sends its heartbeats to the old address, so
+/// this member may not know who leads. It therefore asks any member, which forwards the request.
 async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
     // `boot` is never `None` here, because the member records it as soon as it starts.
     let Some(boot) = group.file().boot else {
@@ -258,8 +259,9 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
 /// Whether a second process of member `id` answers at the address in `node`. One process may be reachable at both its
 /// old and its new address, so the answering process's start identifier is compared with `boot`.
 async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Option<Boot>) -> bool {
-    // Do not name the expected member id in this call. If the daemon there has founded another group and is its only
-    // member, a call by id makes it conclude that it has lost its data, and stop (`eligibility.rs`).
+    // Connect without saying which member id is expected. The address may now belong to a daemon that has created its
+    // own one-member group. If addressed as a member of this group, that daemon would assume that it had lost its data,
+    // and stop (`eligibility.rs`).
     let link = Link::to(&node.addr).from(group);
     let Ok(there) = link.hello(ANSWERS_WITHIN).await else {
         return false;

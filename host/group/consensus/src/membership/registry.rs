@@ -138,15 +138,17 @@ impl<'a> Registry<'a> {
         admitted && !self.core.store.has_member(id)
     }
 
-    /// The address and progress of a removed member at its removal; `None` if an older release removed it.
+    /// The address that a removed member had, and how far its Raft log had got, when it was removed. `None` if an older
+    /// release removed it.
     pub(crate) async fn departure_of(self, id: MemberId) -> Result<Option<Departure>, Error> {
         let registrations = self.registrations().await?;
         let registration = registrations.into_iter().find(|(known, _)| *known == id);
         Ok(registration.and_then(|(_, registration)| registration.document.departure))
     }
 
-    /// Writes a registration. The future is boxed, like that of [`Self::registrations`], because the leader calls
-    /// itself recursively while it changes the membership.
+    /// Writes the store's record about member `id`, if that record is still at the revision `expected`. The future is
+    /// boxed to break a cycle of async calls: a write goes through the leader's request handler, which also calls this
+    /// function during membership changes.
     fn put(
         self,
         id: MemberId,

@@ -39,13 +39,15 @@ impl Departure {
 /// What a returning member reports about its data directory, so that the leader can detect a copy.
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectorySummary {
-    /// The starts of the daemon that this data directory has reported to the group.
+    /// The ids of the daemon's recent starts that were announced to the group. They show whether this data directory is
+    /// an old copy.
     reported: Vec<Boot>,
     /// The index of the last entry in the member's log.
     last: u64,
 }
 
-/// Registers the handler that answers the requests of [`check`].
+/// Registers the handler that describes this member's data directory to a leader that is about to add the member again
+/// after a removal.
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, _| {
         let directory = DirectorySummary {
@@ -56,7 +58,8 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Checks that the directory at `addr` is the one that member `id` had when it was removed.
+/// Before a removed member is added again under its old `id`, checks that the daemon at `addr` still has the data
+/// directory that the member had at its removal, and not an older copy.
 ///
 /// # Errors
 /// [`Error::CannotAdd`] with the reason.

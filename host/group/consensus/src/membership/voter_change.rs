@@ -29,8 +29,8 @@ const RETRY: Duration = Duration::from_millis(100);
 /// How many times a step of a change of the voters is tried while Raft refuses it, because the leader's lease has
 /// lapsed or the previous step is not committed.
 const ATTEMPTS: u32 = 100;
-/// How long a new leader waits before it continues an unfinished change by itself. The previous leader asks it to
-/// continue, and needs the answer while it is still a member.
+/// How long a new leader waits before it resumes an unfinished membership change unasked. The wait lets the previous
+/// leader forward the change and receive the result while it is still a member.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The goal of a change of the voters: who votes afterwards, and who leaves the group.
@@ -102,8 +102,9 @@ pub(crate) struct VoterChange<'a> {
 impl<'a> VoterChange<'a> {
     /// Takes the lock for membership changes, and reads the wanted voters of any unfinished change.
     pub(crate) async fn begin(member: &'a Member) -> Result<Self, Error> {
-        // Catch up first, because a new leader may not have applied the entry that stores the wanted voters yet. Ignore
-        // an error: without a majority, the later check of the voters names the missing member.
+        // First apply all committed entries, because a new leader may not have applied the stored target of the change
+        // yet. That fails without a majority; ignore the error, because the later check of the voters fails too and
+        // names the missing member.
         let _ = member.catch_up(Consistency::Linearizable).await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;
@@ -131,8 +132,9 @@ impl<'a> VoterChange<'a> {
         }
         if goal.next_step(&self.membership, member.id()).is_some() {
             progress::wait_until_fit(member.core(), &self.membership, &goal.voters).await?;
-            // Store the wanted voters only if members leave the group or this leader loses its vote. In any other case,
-            // Raft's joint membership tells the next leader how to finish the change.
+            // A later leader must be able to finish this change. Raft's joint membership normally tells it enough.
+            // Store the target separately only if more steps are needed: members leave the group, or this leader stops
+            // being a voter.
             let takes_more = !goal.leaving.is_empty() || !goal.voters.contains(&member.id());
             if takes_more {
                 let (registry, leaving) = (member.registry(), &goal.leaving);

@@ -29,7 +29,8 @@ impl CommitTimes {
         self.0.lock().clear();
     }
 
-    /// For how long, at least, an entry after `index` has been committed.
+    /// How far in time a member that has the log up to `index` lags: the time since the next entry was committed. This
+    /// is a lower bound, because commit times are only sampled.
     pub(crate) fn lag_of(&self, index: u64, now: Instant) -> Duration {
         let samples = self.0.lock();
         let first = samples.iter().find(|(committed, _)| *committed > index);

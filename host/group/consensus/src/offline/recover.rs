@@ -114,7 +114,7 @@ impl Recovery {
         Ok(group)
     }
 
-    /// The index of the first entry of the last leader, as far back as the log reaches.
+    /// The index of the oldest entry still in the log that the last leader wrote.
     fn last_term_begins(&self) -> u64 {
         let leader = self.last.committed_leader_id();
         let is_of_leader = |index| {
@@ -162,7 +162,8 @@ impl Recovery {
     }
 }
 
-/// Applies the entries of the log that the state lacks, committed or not.
+/// Applies all remaining log entries to `state`. That includes entries not known to be committed, because the lost
+/// majority may have committed them.
 async fn replay(log: &mut LogStore, state: &mut State) -> std::io::Result<()> {
     while let Some(last) = log.last().filter(|last| Some(*last) > state.applied) {
         let next = state.applied.map_or(0, |id| id.index + 1);

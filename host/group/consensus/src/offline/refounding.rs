@@ -40,8 +40,9 @@ impl NewGroup {
     }
 }
 
-/// Makes `state` the checkpoint of a group of one, far ahead of the old group's `revision`. When the member starts, its
-/// log continues from there, as it does after a snapshot.
+/// Writes `state` as the checkpoint of a new one-member group. Its revision is set far above the old group's
+/// `revision`, so that no revision that clients may have seen is reused. The member's log then continues from there, as
+/// after a snapshot.
 pub(crate) fn write_state(
     dir: &DataDir,
     mut state: State,

@@ -20,8 +20,8 @@ use super::message::{Hello, HelloReply, PeerRequest};
 use crate::transport::wire::{self, FRAGMENTS_SINCE};
 use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 
-/// Once requests of this many bytes in total are waiting for replies, further requests are paced by the send window,
-/// unless they are very short.
+/// Once the unanswered requests on a connection total this many bytes, flow control applies: further requests wait
+/// until the peer acknowledges earlier data. Very short requests are exempt.
 const CROWDED: usize = 128 << 10;
 /// Requests up to this size never wait for the send window. Heartbeats and votes are far smaller.
 const NEVER_PACED: usize = 512;

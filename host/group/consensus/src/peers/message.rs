@@ -173,14 +173,15 @@ pub(crate) enum Forward {
     SetAddress {
         id: MemberId,
         addr: String,
-        /// The moved member's process, if that member asks itself; `None` if an operator asks.
+        /// Identifies the sending process if a member requests the change of its own address; `None` if an operator
+        /// requests it.
         by: Option<Process>,
     },
     /// Hands leadership over, to the given member if there is one.
     HandOver(Option<MemberId>),
 }
 
-/// Identifies the process of a running member, by its data directory and by the number and token of its start.
+/// Identifies one run of a member's daemon: the id of its data directory, and an id that changes at every start.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub incarnation: Incarnation,
@@ -212,8 +213,8 @@ pub(crate) enum ForwardReply {
     Written(Revision),
     ReadIndex(u64),
     Membership(MembershipChange),
-    /// Leadership was handed over to the given member. Unless the request was for a handover, the new leader still has
-    /// to carry it out.
+    /// The leader has transferred leadership to the given member. If the forwarded request was for anything but that
+    /// transfer, it is not done yet and must go to the new leader.
     HandedOver(MemberId),
 }
 

@@ -50,7 +50,8 @@ type Links = HashMap<(MemberId, Option<Incarnation>), Arc<Link>>;
 pub(crate) struct Peers {
     group: Arc<Group>,
     links: Arc<Mutex<Links>>,
-    /// How long a follower waits for a silent leader. Until then, a silent connection may only be slow.
+    /// How long a follower goes without hearing its leader before it starts an election. A connection that has been
+    /// silent for less than this is not treated as dead.
     silence: Duration,
     runtime: Handle,
     pub retention: LogRetention,
@@ -84,8 +85,8 @@ impl Peers {
             .measured(self.telemetry.clone());
         link.runtime = Some(self.runtime.clone());
         let link = Arc::new(link);
-        // Cache the link only once this member belongs to a group: a link's greeting is fixed, so an earlier link would
-        // always say that this member has no group.
+        // Do not cache a link before this member has joined a group. A link's handshake message is fixed at its
+        // creation, so it would keep saying that this member has no group.
         if self.group.cluster().is_some() {
             links.insert(key, link.clone());
         }
@@ -94,8 +95,8 @@ impl Peers {
 
     /// Switches the links to the addresses in a committed membership.
     ///
-    /// An uncommitted membership is not used, because the daemon at a new address must not help to commit that address
-    /// ([`crate::membership::moving`]).
+    /// Uncommitted addresses are not used. The daemon at a new address could be a copy of a member that still runs, so
+    /// the change must be committed by a majority without it ([`crate::membership::moving`]).
     pub(crate) fn follow(&self, committed: &Membership) {
         let links = self.links.lock();
         for (id, node) in committed.nodes() {
@@ -170,8 +171,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         }
         let is_long = |entry: &Entry| payload_bytes(&entry.payload) > MIN_BATCH_BYTES;
         if request.prev_log_id != self.matched && request.entries.iter().any(is_long) {
-            // The leader is still searching for the end of the member's log. Probe without entries first, so that large
-            // ones are not sent in vain.
+            // The leader does not yet know where the follower's log matches its own. Send an empty request first, so
+            // that large entries are not sent only to be rejected.
             let probe = AppendEntriesRequest { entries: Vec::new(), ..request };
             match self.call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT).await? {
                 AppendEntriesResponse::Success => {}

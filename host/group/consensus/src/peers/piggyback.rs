@@ -11,15 +11,16 @@ use openraft::raft::AppendEntriesRequest;
 use portolan_store::raft::TypeConfig;
 use tokio::time::{Instant, timeout};
 
-/// If two messages with entries are less than this apart, more entries are expected soon.
+/// If two append requests with entries are less than this apart, the link counts as busy. A request that only updates
+/// the commit index is then held briefly, so that the next entries can carry that update.
 const CLOSELY: Duration = Duration::from_millis(5);
 /// How long a message with only a commit index is held back to wait for entries.
 const HELD_FOR: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Drops commit-only messages that are closely followed by another message. A dropped message needs no answer, because
-/// an answer acknowledges everything up to its entry.
+/// Drops an append request that only updates the commit index if another request follows closely. Raft does not miss
+/// the reply to it, because the reply to the later request acknowledges all earlier entries too.
 pub(super) fn piggyback(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let start = (appends.fuse(), None::<Instant>, false);
     stream::unfold(start, |(mut appends, mut last, mut is_busy)| async move {

@@ -76,7 +76,8 @@ impl Member {
         });
     }
 
-    /// Asks another member. The time that a long question or answer takes to travel does not count.
+    /// Sends a request on `topic` to member `id` and returns its answer. The time spent transferring a large request or
+    /// answer does not count toward `timeout`.
     ///
     /// # Errors
     /// When the member is not in the group, cannot be reached, or does not answer in time.

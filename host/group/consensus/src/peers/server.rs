@@ -41,7 +41,7 @@ struct Session {
     caller: OnceLock<MemberId>,
     /// The snapshot that the leader is sending.
     incoming: IncomingSnapshot,
-    /// The state that the caller is pulling.
+    /// The snapshot of the store that the connected member is downloading in chunks, if any.
     outgoing: Mutex<Option<(SnapshotMeta, Chunker)>>,
 }
 
@@ -118,8 +118,8 @@ fn progress_in(frame: &Frame) -> Option<LogId> {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             let request: AppendEntriesRequest<TypeConfig> =
                 postcard::from_bytes(&frame.body).ok()?;
-            // An append request shows that its sender has at least one entry of its own term, because every leader
-            // begins its term with an entry.
+            // An append request does not say where its sender's log ends. Assume the lowest log id of the sender's
+            // term, because every leader begins its term with an entry.
             Some(LogId::new(request.vote.leader_id, 0))
         }
         _ => None,

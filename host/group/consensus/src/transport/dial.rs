@@ -36,7 +36,7 @@ pub(crate) async fn secure(
     TlsConnector::from(Arc::clone(config)).connect(name, stream).await
 }
 
-/// Whether a connection failed because the other side's certificate was not accepted.
+/// Whether a TLS connection failed because this side rejected the peer's certificate.
 pub(crate) fn is_untrusted(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::InvalidCertificate(_)))

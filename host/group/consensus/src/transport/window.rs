@@ -25,8 +25,8 @@ const FRAGMENT_TIME: Duration = Duration::from_millis(5);
 const IDLE: Duration = Duration::from_secs(2);
 /// After this long without data, the measured rate is discarded.
 const RATE_LASTS: Duration = Duration::from_secs(10);
-/// Once a rate covers this much time (`RATE_TIME`) or this many bytes (`RATE_BYTES`), the weight of earlier
-/// measurements is halved.
+/// A connection's throughput is estimated from running totals of bytes and time. Both totals are halved when they reach
+/// `RATE_TIME` or `RATE_BYTES`, so that old measurements fade.
 const RATE_TIME: Duration = Duration::from_secs(2);
 const RATE_BYTES: u64 = 4 << 20;
 
@@ -126,7 +126,7 @@ impl Window {
         (!is_full).then(|| self.fragment_bytes(now).min(self.size / 4))
     }
 
-    /// Records that a fragment of this frame was sent.
+    /// Records that `bytes` of the message with the id `frame` were sent, and await acknowledgement.
     pub(super) fn send(&mut self, frame: u64, bytes: usize, at: Instant) {
         if self.in_flight.is_empty() {
             self.moved = at;
@@ -156,7 +156,7 @@ impl Window {
         }
     }
 
-    /// Whether a fragment of this frame is still unacknowledged.
+    /// Whether any sent part of the message with the id `frame` is still unacknowledged.
     pub(super) fn has(&self, frame: u64) -> bool {
         self.in_flight.iter().any(|sent| sent.frame == frame)
     }

@@ -90,7 +90,7 @@ impl Sender {
         }
     }
 
-    /// Whether fragments of a frame with this id are on their way, in either direction.
+    /// Whether the connection is still transferring parts of the request with this id, or of its reply.
     pub(crate) fn carries(&self, id: u64) -> bool {
         let transfers = self.transfers();
         transfers.outgoing.iter().any(|frame| frame.id == id)

@@ -92,17 +92,20 @@ pub enum Feature {
     LineData,
     /// Allows storing the history of what people changed in zones.
     ChangeHistory,
-    /// Allows trusted plugins that replace one included in the daemon, and reports that name included plugins.
+    /// Allows installing a trusted plugin in place of a plugin that ships inside the daemon. Also allows members to
+    /// name those built-in plugins in their reports.
     IncludedPlugins,
     /// Allows webhooks that name a plugin, trusted notifier and steering policy plugins, and credentials with the use
     /// `path`.
     Notifiers,
-    /// Allows replica sets and TLS to nodes, and storing where nodes are placed and which are drained or down.
+    /// Allows managing replica sets and connecting to database nodes over TLS. Also allows storing each node's
+    /// location, and whether it is drained or down.
     ReplicaSets,
     /// Allows evacuations of sites with their move plans, hooks and maintenance windows, and DNS services that follow
     /// the masters of a cluster.
     Evacuations,
-    /// Allows a checkpoint to list the writes that had no effect, so that watches can resume after a restart.
+    /// Allows a checkpoint to list the writes that changed nothing, such as failed transactions. After a restart, the
+    /// history for watches is rebuilt from the Raft log, and must skip those writes.
     WatchHistory,
     /// Allows storing the data for predicting what happens when a site fails:
     /// - the facts on which a prediction or an evacuation plan depends;
@@ -112,8 +115,8 @@ pub enum Feature {
     /// - the data that a chosen master still lacks;
     /// - former DNS answers that resolvers may still cache.
     Evidence,
-    /// Allows DNS names with arbitrary octets. At the provider `local`, also allows DNAME records and a zone's own NS
-    /// and DNSKEY records.
+    /// Allows DNS names with arbitrary octets. In zones that Portolan stores itself (the provider `local`), also allows
+    /// DNAME records, and NS and DNSKEY records at the apex.
     ZoneContents,
     /// Allows messages to carry their translation ids and arguments, in stored documents and in answers to other
     /// members.
@@ -126,12 +129,12 @@ pub enum Feature {
     SiteResources,
     /// Allows storing the private networks and the backup schedule that administrators set for all members.
     GroupSettings,
-    /// Allows storing the facts that identify a server as a node of a cluster, the settings that Portolan has replaced
-    /// at a node, and the Sentinels that control a replica set.
+    /// Allows storing three kinds of data: facts that identify a database server as a cluster's node, node settings
+    /// that Portolan has overwritten, and the Sentinels that control a replica set.
     NodeIdentity,
-    /// Allows attributes on DNS records, and the plugins that support them. Also allows storing the TTL that clients
-    /// get, how long an unhealthy target has been silent, and the possible data loss from moving a site resource by
-    /// force.
+    /// Allows attributes on DNS records, and the plugins that support them. The same feature also covers three
+    /// unrelated fields in the store: the TTL that DNS clients receive, how long an unhealthy target has been silent,
+    /// and the data that a forced move of a site resource may lose.
     RecordAttributes,
     /// Allows watch-only mode, in which Portolan observes a cluster, zone, site resource or hook without acting on it.
     /// Also allows marking data as restored from a backup.
@@ -182,8 +185,8 @@ impl Feature {
     }
 }
 
-/// How often a member checks the group's feature level: while its own level is higher (`INTERVAL`), and otherwise
-/// (`RARELY`).
+/// How often a member checks whether the group's feature level can be raised. `INTERVAL` applies while this member
+/// supports a higher level than the group uses, and `RARELY` otherwise.
 const INTERVAL: Duration = Duration::from_secs(1);
 const RARELY: Duration = Duration::from_secs(60);
 /// How long another member may take to report its feature level.

@@ -85,16 +85,16 @@ impl Catalogue {
         Ok(Some(stored.entry))
     }
 
-    /// The recent writes that had no effect, such as those whose guard failed, up to the log entry `applied`. `None`
-    /// unless the list was recorded at that entry or a later one.
+    /// Reads the stored list of recent writes that changed nothing, such as failed transactions. Returns `None` if the
+    /// list is missing, or was saved before the log entry `applied` and so may be incomplete.
     pub(super) fn void_ops(&self, applied: Option<LogId>) -> Option<VoidOps> {
         let bytes = self.db.get(VOID_KEY).ok()??;
         let (noted_at, void): (Option<LogId>, _) = postcard::from_bytes(&bytes).ok()?;
         (noted_at >= applied).then_some(void)
     }
 
-    /// Records the recent writes that had no effect, such as those whose guard failed. The list reaches the disk with
-    /// the next write of the catalogue's entry.
+    /// Saves the list of recent writes that changed nothing, which must be skipped when the history for watches is
+    /// rebuilt from the log. The list reaches the disk with the next write of the checkpoint's metadata.
     pub(super) fn note_void_ops(
         &self,
         applied: Option<LogId>,
@@ -188,8 +188,8 @@ mod tests {
     use crate::raft::{Command, Payload, Vote};
     use crate::{Revision, Space, Txn};
 
-    /// A stored list of writes that had no effect, in the format of feature level 2. It was made at log entry 9 (leader
-    /// 1, term 2), and says that after entry 7, only operation 1 of entry 8 had no effect.
+    /// A fixture: an encoded `VoidOps` (the list of writes that changed nothing) in the format of feature level 2. It
+    /// was saved at log entry 9 (leader 1, term 2), covers the entries after 7, and lists only operation 1 of entry 8.
     const VOID_OPS: &[u8] = &[1, 2, 1, 9, 7, 1, 8, 1];
 
     #[test]

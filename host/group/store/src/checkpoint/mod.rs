@@ -120,8 +120,8 @@ impl Checkpoint {
         self.catalogue.void_ops(self.entry.applied)
     }
 
-    /// Whether the rows file has grown enough for a [`rewrite`](Self::rewrite), given the bytes of live data and of
-    /// pending changes.
+    /// Whether the checkpoint's append-only data file needs a [`rewrite`](Self::rewrite): appending `changed_bytes`
+    /// would make it larger than twice the live data plus `SLACK`.
     pub(crate) fn is_stale(&self, live_bytes: u64, changed_bytes: u64) -> bool {
         self.entry.extent.bytes + changed_bytes > 2 * live_bytes + SLACK
     }
@@ -162,7 +162,8 @@ impl Checkpoint {
         self.remove_others()
     }
 
-    /// Writes `entry` as the checkpoint's metadata, which makes the rows that it names the valid ones.
+    /// Writes `entry` as the checkpoint's metadata. This is the commit point: the metadata says which data file is
+    /// current, and how much of it is valid.
     fn enter(&mut self, entry: CatalogueEntry) -> Result<(), CheckpointError> {
         self.is_in_doubt = true;
         self.catalogue.write(&entry)?;
@@ -170,8 +171,9 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Restores the checkpoint's last good metadata entry after a failed write. The next write overwrites the rows that
-    /// the failed entry names, so that entry must not be on disk after a crash.
+    /// If the last write of the checkpoint's metadata failed, writes the previous metadata again. The failed write may
+    /// still have reached the disk, and it points to data that the next commit overwrites, so a crash would leave a
+    /// corrupt checkpoint.
     fn withdraw_doubtful_entry(&mut self) -> Result<(), CheckpointError> {
         if self.is_in_doubt {
             self.enter(self.entry.clone())?;

@@ -18,7 +18,7 @@ fn unlocked(root: &Path) -> &Path {
     root
 }
 
-/// A state and what changed in it since the last commit.
+/// A test's in-memory store state, with the changes that have not been written to the checkpoint yet.
 #[derive(Default)]
 struct Living {
     state: State,

@@ -61,8 +61,9 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Starts the checkpoint thread, which writes the changes of `store` once per `interval`. `may_note_void_ops` says
-    /// whether all members support a checkpoint that also lists the writes that had no effect.
+    /// Starts the thread that writes the changes of `store` to disk once per `interval`. `may_note_void_ops` says
+    /// whether all members support the checkpoint format that also lists operations that changed no key, such as those
+    /// of failed transactions.
     ///
     /// # Errors
     /// When the system cannot start a thread.

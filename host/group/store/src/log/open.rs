@@ -95,9 +95,8 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     RaftLog::open(Arc::new(config))
 }
 
-/// Drops from the list the last log files if they were created just before a crash and never used, because opening the
-/// log removes them. A file that was used and has lost its first record looks the same, and is reported as lost
-/// instead.
+/// Removes trailing log files that have no first record from the list `present`: a crash left them unused, and opening
+/// the log deletes them. If the inventory `known` lists such a file, it was in use, and is reported as lost instead.
 fn in_use(
     dir: &Path,
     known: &Inventory,

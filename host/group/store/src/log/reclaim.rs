@@ -54,7 +54,8 @@ fn last_before(file: &Path) -> Option<u64> {
     }
 }
 
-/// Completes the purge that [`reclaim`] has begun in `dir`, by writing its record to the log.
+/// Appends the purge record that [`reclaim`] could not write when it deleted old Raft log files from the full disk, and
+/// removes the marker file that it left in `dir`.
 pub(super) fn finish(dir: &Path, log: &mut RaftLog<LogTypes>) -> io::Result<()> {
     for (marker, covered) in markers(dir)? {
         log.purge(StoredLogId(covered))?;

@@ -88,7 +88,8 @@ impl LogStore {
         self.log.with(|log| log.on_disk_size())
     }
 
-    /// The index up to which to purge so that at most `kept` bytes of log files remain, or as few as possible.
+    /// The index up to which the log must be purged so that at most `kept` bytes of files remain. If that is
+    /// impossible, returns the last index before the file that is being written.
     pub fn last_before(&self, kept: u64) -> Option<u64> {
         let stat = self.log.with(|log| log.stat());
         let (end, files) = (stat.open_chunk.global_end, &stat.closed_chunks);

@@ -20,7 +20,7 @@ fn open(dir: &Path) -> Result<LogStore, LogError> {
     open_known(dir, 1 << 20)
 }
 
-/// Opens the log in `dir`, and checks it against the list of required contents that is beside its files.
+/// Opens the log in `dir`, and checks it against `log.json`, the inventory of the log files that must exist.
 fn open_known(dir: &Path, file_bytes: u64) -> Result<LogStore, LogError> {
     let fsyncs = super::Fsyncs {
         seconds: prometheus::Histogram::with_opts(prometheus::HistogramOpts::new("fsyncs", "s"))

@@ -18,8 +18,8 @@ use crate::peers::Join;
 const PREFIX: &str = "tls/invitations/";
 /// How many digits of the hash of an invitation's secret form its key in the store.
 const KEY_DIGITS: usize = 16;
-/// How long a new invitation waits for the first authority of a new group (`FOUNDED_WITHIN`), and how often it polls
-/// (`FOUNDED_POLL`).
+/// In a new group, creating an invitation must wait until the group's certificate authority is stored. `FOUNDED_WITHIN`
+/// is the timeout for that wait, and `FOUNDED_POLL` the polling interval.
 const FOUNDED_WITHIN: Duration = Duration::from_secs(5);
 const FOUNDED_POLL: Duration = Duration::from_millis(50);
 
@@ -38,7 +38,8 @@ impl Document for StoredInvitation {}
 /// The daemon that has used an invitation, and when.
 #[derive(Debug, Serialize, Deserialize)]
 struct Redemption {
-    /// The hash of a secret that only the joining daemon has.
+    /// The hash of a secret that only the joining daemon has. It lets that daemon, and no other, retry with the used
+    /// invitation.
     joiner: String,
     id: MemberId,
     address: String,

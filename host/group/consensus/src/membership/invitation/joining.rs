@@ -121,8 +121,8 @@ fn enter(
     invitation: &Invitation,
     admission: Admission,
 ) -> Result<Group, StartError> {
-    // Fail if the clock is wrong. The saved join attempt stays in the directory, so the next start can use the same
-    // invitation.
+    // Refuse to join if this machine's clock differs too much from the group's. The data directory keeps the record of
+    // this attempt, so the next start can retry with the same invitation.
     let clocks = admission.check_clock();
     clocks.map_err(|reason| StartError::Certificates { reason })?;
     let key = ClusterKey::from_text(&admission.key)

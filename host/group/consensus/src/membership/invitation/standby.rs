@@ -22,12 +22,14 @@ use crate::membership::is_member_at;
 /// The request with which a group admits a standby.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Welcoming {
-    /// The secret in the standby's code.
+    /// The secret that proves that the group may add this waiting daemon. It is part of the code that the operator
+    /// copies from the daemon to the group.
     secret: Secret,
     admission: Admission,
 }
 
-/// If no group has added this member yet, writes its standby code to a file, and logs the file's path.
+/// If this daemon still waits to be added to a group, writes the secret code that an operator needs to add it to a
+/// file, and logs the file's path.
 pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     let path = group.dir.tls()?.standby_path();
     if group.cluster().is_some() {
@@ -60,7 +62,7 @@ pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Reads the standby code from this member's data directory.
+/// Reads from the data directory the secret code that an operator needs to add this waiting daemon to a group.
 fn code(group: &Group) -> Result<Option<StandbyCode>, StartError> {
     let text = read(&group.dir.tls()?.standby_path())?;
     Ok(text.and_then(|text| std::str::from_utf8(&text).ok()?.parse().ok()))
