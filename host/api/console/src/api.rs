@@ -19,7 +19,7 @@ use crate::visitor::Visitor;
 
 /// The size limit of an API response that a page is built from. It equals the API's limit for the records of a zone.
 const ANSWER_BYTES: usize = 32 << 20;
-/// How many bytes of a response the API explorer shows, and how long it reads a response that does not end.
+/// The maximum number of bytes of a response that the API explorer shows.
 const SAMPLE_BYTES: usize = 256 << 10;
 const SAMPLE_TIME: Duration = Duration::from_secs(2);
 

@@ -75,10 +75,10 @@ struct Input {
 struct Case {
     select: String,
     is_chosen: bool,
-    /// Whether this conditional group of fields was active before the edit: the stored document had one of the options
-    /// that enable the group.
+    /// Whether this group of form fields was active before the edit. A `<select>` turns the group on or off, and this
+    /// is judged by its value in the stored document.
     was_chosen: bool,
-    /// The index of the `Case` that this one is nested in.
+    /// The index of the enclosing group, if this conditional group of form fields is nested in another.
     within: Option<usize>,
 }
 
@@ -172,7 +172,7 @@ impl Form {
         self.values.contains_key(name)
     }
 
-    /// Whether the form has the field `KIND:NAME`.
+    /// Whether the form has a field whose name is `kind` and `name` joined by a colon, such as `secret:password`.
     fn is(&self, kind: &str, name: &str) -> bool {
         self.has(&format!("{kind}:{name}"))
     }
@@ -226,8 +226,8 @@ impl Form {
             && self.original().as_ref() == Some(document)
     }
 
-    /// Builds the form's API request, or its preview request if it has one. The body is `document`, unless the form has
-    /// an uploaded file or a `body` field.
+    /// Builds the API request that the form's `preview` field names, or else its `request` field. The request body is
+    /// the JSON value `document`, unless the form has an uploaded file or a `body` field.
     pub(crate) fn request(&self, visitor: &Visitor, document: &Value) -> Result<Request, Failure> {
         let wrong = || {
             Failure::field(

@@ -5,7 +5,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode_byte, utf8_per
 /// The path of the overview page.
 const HOME: &str = "/ui/";
 
-/// The maximum length of a request target. `fill` stops expanding here, in case a pattern repeats a long value.
+/// The maximum length in bytes of a URL that `fill` builds from a template. Without a limit, a template that repeats a
+/// placeholder could produce a huge URL.
 const LONGEST: usize = 64 << 10;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');

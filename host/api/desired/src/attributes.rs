@@ -12,12 +12,12 @@ use serde_json::Value;
 use crate::section::{Entries, SectionEntry};
 use crate::wanted::WantedEntry;
 
-/// The original stored attributes of each record set whose attributes were replaced for display, such as by those at
-/// its provider.
+/// The attributes of record sets as they are in the store. They are saved here when the attributes from the DNS
+/// provider are merged into the sets for display.
 pub(crate) type OwnAttributes = BTreeMap<RecordKey, Attributes>;
 
-/// Adds the providers' attributes to stored record sets, for display. Returns the original attributes of the sets that
-/// changed.
+/// Merges the attributes that the DNS providers report into `sets`, for display. For each record set that this
+/// modifies, returns the attributes that it had before.
 pub(crate) async fn show(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -39,8 +39,9 @@ pub(crate) async fn show(
     Ok(replaced)
 }
 
-/// Before a comparison, removes from the stored services each attribute that only the provider has set and that the
-/// request leaves unmanaged with `null`. This keeps such attributes from showing as a difference after every apply.
+/// Hides unmanaged attributes of the stored services before they are compared with a request. An attribute is unmanaged
+/// if the request sets it to `null` and only the DNS provider has a value for it. Otherwise it would show as a
+/// difference after every apply.
 pub(crate) async fn hide_unmanaged(
     store: &SteeringStore,
     wanted: &BTreeMap<String, WantedEntry>,

@@ -74,7 +74,8 @@ pub(crate) fn relative(name: &DomainName, zone: &ZoneName) -> String {
     }
 }
 
-/// Copies a field from `stored` if `wanted` leaves it out. A field whose value equals `none` is then removed.
+/// Copies `field` from `stored` to `wanted` if `wanted` lacks it. `none` is the value that means "unset": if the field
+/// ends up with that value, it is removed from `wanted`.
 pub(crate) fn keep_stored(wanted: &mut Fields, stored: &Fields, field: &str, none: &Value) {
     let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
     wanted.extend(value.filter(|it| it != none).map(|it| (field.to_owned(), it)));

@@ -8,8 +8,8 @@ use portolan_dns::{Desired, RecordKey};
 const CHALLENGE: &str = "_acme-challenge.";
 /// How the text of an external-dns ownership record begins, unless it is encrypted.
 const HERITAGE: &str = "heritage=external-dns";
-/// The prefixes in the name of an external-dns ownership record. `LINE` marks the record's ISP line, and `OWNER` is the
-/// `--txt-prefix` that the manual recommends.
+/// The prefix of the first label in the name of an external-dns ownership record, if that label gives the record's ISP
+/// line. `OWNER` is the `--txt-prefix` that the manual recommends.
 const LINE: &str = "_line-";
 const OWNER: &str = "_owner_";
 

@@ -75,7 +75,7 @@ pub trait Patchable: Managed {
     ) -> impl Outcome<(Self::View, Revision)>;
 }
 
-/// A callback that is invoked once for each of several resource types.
+/// Runs the same generic code for each of several API resource types, for example to register their HTTP routes.
 pub trait Visitor {
     fn visit<R: Managed>(&mut self);
 }

@@ -104,8 +104,8 @@ struct Planner<'a> {
     prune: bool,
     denial: Denial<'a>,
     named_zones: BTreeSet<String>,
-    /// The desired-state entries that the apply will delete, each described like `the provider ali`, as in
-    /// [`SectionEntry::users`].
+    /// The entries that the apply will delete, as descriptions such as `the provider ali`. The list of an entry's
+    /// dependents ([`SectionEntry::users`]) uses the same descriptions.
     leaving: HashSet<String>,
     outcome: Sha256,
     /// A hash of the revisions of entries that have secrets, because a changed secret does not show in an entry's

@@ -127,7 +127,8 @@ impl Rehearsal<'_> {
         let written = Vec::from_iter(sets.iter().filter_map(|set| Some(set.after.clone()?.1)));
         let unheld = self.context.state.steering.catalogue.records.unheld(zone, &written).await;
         let unheld = match unheld {
-            // Ignore the missing zone or provider here: the edit below reports the same error.
+            // If the zone or its provider does not exist, continue with an empty result. The call to `edit` below
+            // reports that error.
             Err(SteeringError::NotFound(_)) => BTreeMap::new(),
             unheld => unheld?,
         };
@@ -191,8 +192,8 @@ impl Rehearsal<'_> {
         is_unserved
     }
 
-    /// Adds a validation error to the dry run's list of problems. If `name`, the DNS name of the refused record sets,
-    /// is taken by something that only `--prune` deletes, the message says so.
+    /// Adds a validation error to the dry run's list of problems. If the DNS name `name` is in use by a stored record
+    /// set or service that the applied files omit, the message adds that `--prune` would delete it.
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {

@@ -34,8 +34,8 @@ pub(crate) struct SectionInfo {
     pub(crate) secrets: &'static [&'static str],
     /// Whether a stored secret stays when other fields of its entry change.
     pub(crate) keeps_secrets: bool,
-    /// Whether an entry of this desired-state section holds only the settings of something that is deleted by other
-    /// means, such as a cluster. Such entries are never pruned.
+    /// Whether this section of the desired state only configures objects, such as clusters, that must be deleted
+    /// through their own API. `--prune` never deletes the entries of such a section.
     pub(crate) is_settings: bool,
     /// Whether, in this section of the desired state, a missing entry is equivalent to an empty entry.
     pub(crate) is_implied: bool,
@@ -47,8 +47,8 @@ pub(crate) struct SectionInfo {
     pub(crate) is_reported: bool,
 }
 
-/// What a role's name patterns, which limit its rights to certain names, are matched against in a section of the
-/// desired state.
+/// How access to a section of the desired state is checked for a role that is limited to certain names: by an entry's
+/// name, by its zone, or only for the section as a whole.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
     /// A role's name patterns do not apply: the role needs rights on the whole access scope.
@@ -75,7 +75,8 @@ impl SectionInfo {
         }
     }
 
-    /// What a role needs rights on to see any entry of the section: either the whole scope, or at least one name in it.
+    /// The target of the permission check for viewing this section. Depending on the section, a role needs rights
+    /// either on the whole access scope or on at least one entry name or zone.
     pub(crate) fn any_target(&self) -> Target<'static> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -136,9 +137,9 @@ pub(crate) struct SectionEntry {
     /// [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
-    /// The fields that are sent when this desired-state entry is written. For an entry from the request, they are
-    /// spelled as in the request, so that list indexes in errors match. For an entry from the store, they are the
-    /// fields that `apply` does not manage but must preserve, such as whether a site is drained.
+    /// The fields to use when this entry is written to the store. An entry from a request keeps them exactly as given,
+    /// so that list indexes in errors match the request. An entry loaded from the store keeps the fields that `apply`
+    /// must write back unchanged, such as whether a site is drained.
     pub(crate) written: Fields,
     /// The revision of the stored document, which an apply uses for compare-and-swap. `None` if the daemon also writes
     /// to the document, because the revision then changes on its own.
@@ -223,8 +224,8 @@ impl EntryChange {
             .collect()
     }
 
-    /// The revision that the document must still have when it is written. `None` in a dry run, which has no concurrent
-    /// writers.
+    /// The expected revision for the compare-and-swap that writes this change, or `None` to write unconditionally. A
+    /// dry run always gets `None`, because it writes to a private copy of the store.
     pub(crate) fn expected(&self, context: &Context<'_>) -> Option<Revision> {
         let revision = self.before.as_ref().map_or(Some(Revision::ZERO), |it| it.revision);
         revision.filter(|_| !context.is_rehearsal)
@@ -248,11 +249,13 @@ pub(crate) trait Section: Sync {
         Ok(written.to_owned())
     }
 
-    /// Validates an entry in isolation, and returns its fields in the canonical form that is compared and exported.
-    /// `given` is kept as the fields to write ([`SectionEntry::written`]).
+    /// Validates one entry without looking at others, and returns its fields in the canonical form that is compared and
+    /// exported. `given` holds the fields from the request, which the caller later writes to the store
+    /// ([`SectionEntry::written`]).
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField>;
 
-    /// Adds to the wanted [`SectionEntry::fields`] the stored fields that keep their value when a request omits them.
+    /// Fills in the fields that a request omits but that must keep their current value, by copying them from the stored
+    /// entry to the requested entry.
     fn inherit(&self, _wanted: &mut Fields, _stored: &Fields) {}
 
     /// A second access scope in which the client needs write access for this change, and the field that requires it.

@@ -46,8 +46,8 @@ pub struct DesiredState {
 
 /// The context of one pass over the sections of the desired state: an export, a dry run or a commit.
 pub(crate) struct Context<'a> {
-    /// The subsystems that store the parts of the desired state. DNS steering gets separate provider connections here,
-    /// so that the running reconciliation never sees the data of a dry run.
+    /// Handles to the subsystems that a diff or an apply reads and writes. The DNS subsystem here has its own
+    /// connections to providers, so that data from a dry run never reaches the live DNS reconciliation.
     pub(crate) state: DesiredState,
     pub(crate) who: &'a Identity,
     pub(crate) providers: Arc<TrialProviders>,
@@ -122,8 +122,9 @@ impl DesiredState {
         }
     }
 
-    /// Whether this change's fields must be reported to the audit log, because the audit cannot read them from the
-    /// store.
+    /// Whether `apply` must itself pass the fields of `change` to the audit log. That is so for resources, such as
+    /// webhooks, whose stored document contains secrets or fields that the daemon maintains, and so cannot be logged as
+    /// it is.
     pub fn is_reported(change: &StateChange) -> bool {
         SECTIONS.iter().map(|it| it.info()).any(|it| it.is_reported && it.noun == change.kind)
     }

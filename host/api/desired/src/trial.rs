@@ -1,4 +1,4 @@
-//! How validation reaches DNS providers during a diff or an apply.
+//! Read-only connections to DNS providers, which a diff or an apply uses to validate ISP lines and record contents.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -151,8 +151,8 @@ fn read(
             Ok(_) => return Err(errors),
             Err(error) => error,
         };
-        // After a field was removed, report only errors about unknown or invalid fields: any other may be caused by the
-        // removal.
+        // After an error, this loop removes the bad field and parses again. From then on, report only "unknown" and
+        // "invalid" errors, because others, such as a missing field, may result from the removal.
         let stands_alone = ["unknown ", "invalid "].iter().any(|it| error.message.starts_with(it));
         if !errors.is_empty() && !stands_alone {
             return Err(errors);

@@ -64,7 +64,8 @@ pub(crate) async fn provider_test(
     Ok(Json(state.steering.catalogue.bindings.last_test(&name).await?))
 }
 
-/// `DELETE /api/v1/dns/providers/{name}/test`
+/// `DELETE /api/v1/dns/providers/{name}/test`: stops the provider's conformance test, which then deletes its test
+/// records.
 pub(crate) async fn stop_provider_test(
     State(state): Shared,
     Names(name): Names,
@@ -72,7 +73,7 @@ pub(crate) async fn stop_provider_test(
     Ok(Json(state.steering.catalogue.bindings.stop_test(&name).await?))
 }
 
-/// `GET /api/v1/dns/zones/{zone}/records`
+/// `GET /api/v1/dns/zones/{zone}/records`: returns the stored records of a zone.
 pub(crate) async fn records(State(state): Shared, Names(zone): Names) -> Found<RecordsView> {
     Ok(state.steering.catalogue.records.get(&zone).await?.into())
 }

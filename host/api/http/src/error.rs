@@ -33,7 +33,8 @@ pub struct ApiError {
     /// Where in the request the error is: a position such as `line 1 column 8`, a field's path or a record's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// The path of the wrong field, if `at` is a position in the text or names the query as a whole.
+    /// The path of the invalid field, such as `[1].x`. Given when the error's location, `at`, does not name the field,
+    /// but only a line and column or the whole query string.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
     /// The oldest revision from which a watch can begin.

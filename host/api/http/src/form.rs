@@ -16,7 +16,7 @@ pub(crate) enum Form {
     Write,
     /// The error format of `/read` and `/read-all`: `{"err":"<reason>"}`.
     Read,
-    /// The error format of the KV compatibility API's membership and metrics routes:
+    /// The error format of `/add-learner`, `/change-membership` and the Raft metrics routes:
     /// `{"Err":{"code","message","at"?}}`.
     Cluster,
     /// The error format of the CocoaSyncer-compatible `/v1` routes: HTTP 200, with a status code in the body.

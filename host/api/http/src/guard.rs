@@ -57,7 +57,8 @@ pub(crate) struct Admitted {
     pub(crate) permit: Option<Permit>,
     pub(crate) identity: Identity,
     pub(crate) is_change: bool,
-    /// Audits the request and rechecks the client's rights. `None` for a read that the audit does not record.
+    /// The per-request object that writes the audit entry and checks the client's permissions again while the handler
+    /// runs. `None` for a read that is not audited.
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
@@ -281,8 +282,8 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        // Mark membership changes and commands to databases as having an effect in the audit log, even if they write
-        // nothing to the store.
+        // A successful request that writes nothing to the store is normally audited as "changed nothing". Exempt
+        // membership changes and commands to databases, because they act outside the store.
         let has_effect = verb != Verb::Write
             || self.scope == Scope::Members
             || self.scope == Scope::Shards && request.method() == Method::POST;

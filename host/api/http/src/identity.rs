@@ -47,7 +47,8 @@ impl Client {
         }
     }
 
-    /// The client of a request that has passed a guard.
+    /// Returns the caller of a request (its identity and address), which is known once the request has passed the
+    /// access check.
     pub(crate) fn of(extensions: &Extensions) -> Result<Self, ApiError> {
         let client = extensions.get::<Self>().cloned();
         client.ok_or_else(|| ApiError::internal("the request has passed no guard"))

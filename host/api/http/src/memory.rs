@@ -37,8 +37,8 @@ pub(crate) async fn take(
             ),
         ));
     }
-    // Wait longer for the memory in which handlers build data (`Built`), because a large import can hold it for its
-    // whole duration. The memory for bodies and responses is held only briefly.
+    // Wait up to 60 seconds for memory that handlers use to build data (`Built`), because a large import holds such
+    // memory until it ends. Wait only 10 seconds for memory for request and response bodies, which is released quickly.
     let within = Duration::from_secs(if usage == MemoryUse::Built { 60 } else { 10 });
     if memory.try_take(usage, bytes) {
         return Ok(());

@@ -78,8 +78,8 @@ fn unsent(status: StatusCode) -> ApiError {
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, "unknown_outcome", text)
 }
 
-/// A response's memory reservation, together with the request's concurrency permit. Holding the permit keeps the record
-/// of the client's memory use from being dropped.
+/// What a response holds until it is sent: its memory reservation and the request's concurrency permit. The permit is
+/// kept because the client's memory counter may be discarded once the client has no permits.
 type Held = Arc<(RequestMemory, Option<Permit>)>;
 
 struct CountedBody {

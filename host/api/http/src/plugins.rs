@@ -107,8 +107,8 @@ async fn view(
             previous: trusted.previous,
         }),
         elsewhere: match held {
-            // List the members that run a different version of the plugin only in the entry of the running version, not
-            // in the entry of a version that waits to be accepted.
+            // `held` is set if this view describes a plugin version that awaits approval. Leave `elsewhere` (the
+            // members that run another version) empty in that case: it applies only to the running version.
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
@@ -130,8 +130,8 @@ pub(crate) async fn install(
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
-    // Move the upload from the memory budget for request bodies to the budget for data that handlers build, so that
-    // other bodies can be received while the plugin is compiled.
+    // Count the uploaded bytes as the handler's working memory instead of as a request body. This frees the memory
+    // budget for bodies, so that other requests can be received while the plugin compiles.
     client.reserve(received.len()).await?;
     client.memory.iter().for_each(|it| it.release(MemoryUse::Body));
     let package = Package { component: received.into(), signature };
@@ -164,8 +164,8 @@ pub(crate) async fn accept(
     Params(Choice { digest, force }): Params<Choice>,
 ) -> Result<AcceptedReply, ApiError> {
     state.plugins.check_mode()?;
-    // The digest may also name the version that is already running. Accepting that version again declines an update to
-    // the version that is bundled with the program.
+    // Also allow the digest of the version that is already running. An operator sends that digest to keep this version
+    // instead of updating to the one bundled with the program.
     let running = state.plugins.record(&name).map(|it| it.digest);
     let running =
         running.filter(|it| digest.len() >= SHORT_DIGEST && it.to_string().starts_with(&digest));
@@ -190,7 +190,7 @@ pub(crate) async fn roll_back(
     Ok(AcceptedReply(accepted))
 }
 
-/// `DELETE /api/v1/plugins/{name}`
+/// `DELETE /api/v1/plugins/{name}`: uninstalls a plugin.
 pub(crate) async fn remove(
     State(state): Shared,
     Names(name): Names,

@@ -31,7 +31,8 @@ enum Tags {
 }
 
 impl Tags {
-    /// Whether the tags match the document's current revision. Revision 0 matches a document that does not exist.
+    /// Whether the request's ETags match the document's `current` revision. A document that does not exist counts as
+    /// having revision 0.
     fn matches(&self, current: Option<Revision>) -> bool {
         match self {
             Self::Any => current.is_some(),

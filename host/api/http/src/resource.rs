@@ -23,8 +23,8 @@ use crate::{ApiError, ApiState, Shared};
 
 /// Access checks for a resource, in addition to the guard's check of its scope.
 pub(crate) trait Rights<R: Managed>: 'static {
-    /// The kinds of access (read, write) for which the route admits a role that is limited to some zones. This trait's
-    /// methods must then check the zone.
+    /// The operations (read, write) whose per-zone permission check is left to this trait's methods. For these
+    /// operations, the route does not reject a role that has access to only some zones.
     const HANDLER_DECIDES: &[Verb] = &[];
 
     /// Redacts a resource for a client. Returns `None` if the client may not see it at all.
@@ -78,7 +78,7 @@ pub(crate) enum WriteKind<'a> {
     Put(&'a Value),
     Patch(&'a Value),
     Delete,
-    /// An action that does not change the resource's settings, such as the fail-back of a service.
+    /// A command to the resource, such as "fail this service back". It leaves the resource's settings unchanged.
     Order,
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn routes_at<R: Managed, G: Rights<R>>(path: &str, suffix: &str) -> [
     .map(|route| route.with_handler_deciding(G::HANDLER_DECIDES))
 }
 
-/// Collects the routes of the resources that it visits.
+/// Collects HTTP routes: each call of `visit` adds the routes of one API resource type.
 pub(crate) struct Routes(pub(crate) Vec<Route>);
 
 impl Visitor for Routes {
@@ -225,7 +225,8 @@ impl<'a> WriteRequest<'a> {
         revision(R::find(&self.state.desired(), self.name), |found| found.1).await
     }
 
-    /// The resource's settings before the change, if the audit cannot read them from the store itself.
+    /// Loads the resource's current settings, as the "before" value of the audit entry. Returns `None` for resource
+    /// types whose stored document the audit log uses directly.
     async fn audited<R: Managed>(self) -> Option<Value> {
         let audited = R::AUDITED?;
         let (view, _) = R::find(&self.state.desired(), self.name).await.ok()?;

@@ -21,7 +21,7 @@ pub(crate) struct Route {
     pub(crate) handlers: Vec<(Method, AnyHandler)>,
     /// The route's methods, in the order in which they were added.
     pub(crate) endpoints: Vec<Endpoint>,
-    /// Whether the query selects a zone: `?zone=example.com`.
+    /// Whether this route takes its DNS zone from the query string, as in `?zone=example.com`.
     pub(crate) has_zone_query: bool,
     /// The kinds of access (read, write) for which the route admits a role that is limited to some zones. The handler
     /// must then check the zone.
@@ -90,8 +90,8 @@ impl Route {
         self
     }
 
-    /// Makes the route admit a role that is limited to some zones for these kinds of access (read, write). The handler
-    /// must then check each zone.
+    /// Leaves the per-zone permission check for `verbs` (read, write) to the handler. The route then does not reject a
+    /// role that has access to only some zones.
     pub(crate) fn with_handler_deciding(mut self, verbs: &'static [Verb]) -> Self {
         self.handler_decides = verbs;
         self

@@ -69,7 +69,8 @@ pub struct Security {
     is_open: bool,
     certificates: Arc<Certificates>,
     waiting: NetworkLimiter,
-    /// Limits the connections per client address. Not enforced on a listener that allows plain HTTP (`is_open`).
+    /// Counts the open connections of each client address, to refuse those over the limit. The limit is not enforced if
+    /// the listener also accepts plain HTTP (`is_open`).
     connected: NetworkLimiter,
     strangers: Arc<RefusalLog>,
 }

@@ -41,7 +41,8 @@ impl<T> Streamed<T> {
     }
 }
 
-/// The remaining items and the separator before the next one. `None` after the end of the list.
+/// The state of a JSON array that is being streamed in a response: the items not yet sent, and the separator to write
+/// before the next item. `None` once the array is closed.
 type Rest<S> = Option<(S, &'static str)>;
 
 async fn next_piece<S>(

@@ -25,9 +25,9 @@ pub(crate) struct Supervisor {
     /// The client's token and role, as conditions for each write. `None` if the client's rights do not come from the
     /// store.
     clearance: Option<Clearance>,
-    /// The member through which the leader is asked to confirm the client's rights before the handler runs. This is
-    /// needed because a handler may change the membership or call nodes and providers. `None` for KV writes, whose
-    /// transactions check the rights themselves.
+    /// If set, this handle to the Raft group is used to confirm the client's permissions with the leader before the
+    /// handler runs. Handlers that change the membership or call database nodes or DNS providers need that, because
+    /// they act outside a transaction. `None` for KV writes, whose transactions check the permissions.
     confirms: Option<Member>,
     record: Mutex<Option<Audited>>,
 }

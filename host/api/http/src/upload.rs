@@ -127,8 +127,9 @@ pub(crate) struct Upload {
     /// The first frame, which was read from `body` early to see whether the body is complete.
     first: Option<Result<Frame<Bytes>, hyper::Error>>,
     body: Option<Incoming>,
-    /// Present if the client sent `Expect: 100-continue`, and cancelled once the response is decided. Draining waits
-    /// for that, because an earlier read would send `100 Continue`.
+    /// A token that is cancelled once the response is decided. Set only if the client sent `Expect: 100-continue`. The
+    /// code that reads and discards an unused request body waits for this token, because reading earlier would send
+    /// `100 Continue`.
     answered: Option<CancellationToken>,
 }
 
@@ -138,15 +139,16 @@ impl Upload {
         let waits = request.headers().contains_key(header::EXPECT);
         let answered = waits.then(CancellationToken::new);
         let guard = answered.clone().map(CancellationToken::drop_guard);
-        // Only HTTP/2 can have buffered the body already: HTTP/1 reads it on demand.
+        // Try to read the body's first frame at once only with HTTP/2, which may have buffered it already. HTTP/1 reads
+        // a body only on demand.
         let may_have_arrived = request.version() == Version::HTTP_2 && !waits;
         let wrap = |mut body: Incoming| {
             if body.is_end_stream() {
                 return Body::empty();
             }
             let mut first = may_have_arrived.then(|| body.frame().now_or_never()?).flatten();
-            // If the first frame is the whole body, give it a known length. HTTP/2 needs no `Content-Length`, so
-            // nothing else shows that the body is short.
+            // If the first frame is the whole body, return it as a body of known length. An HTTP/2 request may omit
+            // `Content-Length`, so later code would otherwise have to assume that the body could be large.
             if body.is_end_stream()
                 && let Some(Ok(frame)) = &mut first
                 && let Some(whole) = frame.data_mut()

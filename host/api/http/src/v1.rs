@@ -109,7 +109,8 @@ async fn apply_push(state: &ApiState, request: Request) -> Result<NodeAnswer, Ap
     }
 }
 
-/// Builds the audit entry for a `/v1` call. These routes are public, so their guards do not audit them.
+/// Builds the audit entry for a call to the CocoaSyncer-compatible `/v1` API. Its handlers do this themselves, because
+/// the access-check middleware does not audit public routes.
 fn entry(client: &Client, path: &str) -> AuditEntry {
     AuditEntry {
         who: "contract".to_owned(),

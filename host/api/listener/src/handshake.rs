@@ -107,8 +107,9 @@ pub fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
 /// How many connections each IPv6 address may still open after other addresses in its /64 have used up that network's
 /// connection limit.
 const RESERVED: usize = 4;
-/// The hard cap on a network's connections, as a multiple of its normal limit. It bounds the extra connections that
-/// each address gets (`RESERVED`), because one host can use any number of addresses in its IPv6 /64.
+/// The hard cap on connections from one IPv6 /64, as a multiple of the normal limit. Once a /64 reaches the normal
+/// limit, each address in it may still open a few connections (`RESERVED`). Without this cap, one host could open any
+/// number by changing its address.
 const CROWDED: usize = 4;
 
 /// Limits connections, such as those still in their handshake, per network (an IPv4 address or an IPv6 /64). One

@@ -77,8 +77,8 @@ impl MasterDirectory {
 
     pub(crate) fn set(&self, index: Arc<NameIndex>, expires: Instant) {
         if Instant::now() < expires {
-            // The quorum is available, so expire the fallback table that was built by asking the nodes: a failover may
-            // have been committed since they were asked.
+            // The Raft quorum is available, so expire the fallback list of masters, which was built by asking the
+            // database nodes directly. A failover may have been committed since then.
             self.undisputed.write().1 = Instant::now();
         }
         *self.current.write() = (index, expires);

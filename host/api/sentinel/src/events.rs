@@ -107,8 +107,8 @@ fn changes(
     } else if !was_up && new.master.is_up() {
         events.extend([(Channel::SdownEnded, master.clone()), (Channel::OdownEnded, master)]);
     } else if has_switched && new.replicas.is_empty() {
-        // Also publish `-sdown`: node-redis ignores `+switch-master`, and without replicas no `+slave` follows to alert
-        // it.
+        // Publish an extra `-sdown` so that node-redis notices the new master. That client ignores `+switch-master`. It
+        // does react to `+slave`, but a master without replicas causes no such event.
         events.push((Channel::SdownEnded, master));
     }
 

@@ -21,7 +21,8 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     }
 }
 
-/// The rest of the pattern, if its first element matches `byte`.
+/// Matches `byte` against the first element of a glob pattern (a literal, `?` or a `[...]` class). On a match, returns
+/// the pattern after that element.
 fn step(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
         [] => None,

@@ -24,7 +24,8 @@ use crate::subscriptions::{Matching, Subscriptions};
 /// The release of Redis whose Sentinel the replies follow. Libraries choose commands by it.
 const REDIS_VERSION: &str = "7.0.0";
 const MAX_CLIENT_NAME_BYTES: usize = 256;
-/// The longest word that an error reply may quote: longer than any command name, and shorter than any token.
+/// The maximum length of a client's word that an error reply may echo. Every command name fits, but no API token does,
+/// so a token is never echoed.
 const MAX_KEYWORD_BYTES: usize = 24;
 const NO_AUTH: &str = "NOAUTH Authentication required.";
 
@@ -64,7 +65,8 @@ impl Session {
         }
     }
 
-    /// Lets the client in if it needs no token. `certificate` is the common name in its verified certificate.
+    /// Logs the client in without `AUTH` if the server allows that, for example by its TLS client certificate or as a
+    /// guest. `certificate` is the common name in the client's verified certificate.
     pub(crate) fn identify(&mut self, certificate: Option<&str>) {
         let guest = || self.server.security.clear_text.as_ref()?.guest(self.remote);
         if let Some(who) = login::without_token(&self.server, certificate).or_else(guest) {

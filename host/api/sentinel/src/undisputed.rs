@@ -1,5 +1,5 @@
-//! Keeps answering without a quorum, for each replica set whose nodes themselves confirm that its master has not been
-//! replaced.
+//! Keeps answering Sentinel clients' queries for a master's address while Raft has no quorum. This covers only the
+//! replica sets whose database nodes confirm that the master has not changed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,13 +14,15 @@ use crate::server::SentinelServer;
 
 /// How often the nodes are checked while the quorum is missing.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long the nodes' answers stay valid, counted from the start of a check. Nodes that hang use up a second of that.
+/// How long a master counts as confirmed by its database nodes, measured from when they were asked. The check itself
+/// can take one second of this time if a node hangs.
 const VALID: Duration = Duration::from_secs(3);
 /// How many replica sets are checked concurrently.
 const AT_ONCE: usize = 256;
 
-/// Asks the nodes who their master is whenever the Raft quorum is late in confirming this member's state. Runs until it
-/// is dropped. It begins to ask before the last confirmation expires, so that Sentinel clients notice no gap.
+/// Provides a fallback for a loss of the Raft quorum: asks the database nodes directly who their master is. It starts
+/// asking when the state last confirmed by the quorum is about to expire, so that Sentinel clients get answers without
+/// interruption. Runs until it is dropped.
 pub(crate) async fn watch(
     server: &SentinelServer,
     shards: &Shards,

@@ -15,7 +15,8 @@ use crate::Call;
 use crate::dns::{ProviderResource, ROOT, zone_path};
 use crate::resource::{Resource as _, segment, with_query};
 
-/// The query of a request that adopts or releases record sets, or turns them into a service.
+/// The URL query parameters for adopting a provider's existing record sets, releasing record sets from management, or
+/// converting them to a DNS failover service.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AdoptionOptions {

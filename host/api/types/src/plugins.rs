@@ -31,7 +31,8 @@ pub struct PluginView {
     /// Who accepted this version, if the group trusts it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
-    /// What accepting this version would change, if it waits to be accepted.
+    /// Present if this version of the plugin is held back until someone accepts it. Describes what would change if it
+    /// were accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<VersionDiff>,
     /// Who uses the plugin, such as `the provider ali`; absent if the member cannot tell.

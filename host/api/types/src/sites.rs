@@ -75,7 +75,7 @@ pub struct CheckOptions {
     pub providers: Option<bool>,
 }
 
-/// The query of an action on a site's evacuation or return plan.
+/// The URL query parameters of a request that acts on a site's evacuation plan or return plan.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExpectedStep {

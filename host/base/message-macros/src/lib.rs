@@ -18,9 +18,9 @@ pub fn message(input: TokenStream) -> TokenStream {
     call.expand().unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
-/// Derives translatable messages from thiserror's `#[error]` attributes. `#[message("id")]` beside such an attribute
-/// gives the id, followed by names for the fields of a tuple. A sentence without an id becomes a message that has only
-/// its text.
+/// Derives translatable messages from thiserror's `#[error]` attributes. Add `#[message("id")]` beside an `#[error]` to
+/// give its translation id; for a tuple variant, list a name for each field after the id. An `#[error]` without an id
+/// stays untranslated.
 #[proc_macro_derive(ToMessage, attributes(message))]
 pub fn to_message(input: TokenStream) -> TokenStream {
     let input = parse_macro_input!(input as syn::DeriveInput);

@@ -37,7 +37,8 @@ impl PrivateNetworks {
         Self { own: Some(networks), ..Self::default() }
     }
 
-    /// Changes the default from allowing all private networks to allowing none. A configured list is kept.
+    /// Forbids outbound connections to private networks by default. If a list of allowed networks is configured, that
+    /// list still applies.
     pub fn close(&mut self) {
         self.own.get_or_insert_default();
     }

@@ -30,9 +30,9 @@ pub enum Priority {
 #[derive(Default)]
 pub struct Quotas {
     limits: Mutex<Vec<Limit>>,
-    /// The quotas that apply only to certain kinds of HTTP requests. They are enforced for each request. Only periodic
-    /// zone reads also wait for them before they begin, because the kinds of requests that other calls will send are
-    /// not known in advance.
+    /// The quotas that apply only to certain kinds of HTTP requests. They are checked when each request is sent. A
+    /// periodic zone read also checks them before it starts. Other provider calls cannot, because it is not known in
+    /// advance which kinds of requests they will send.
     kinds: Mutex<Vec<(KindRate, Limit)>>,
     requests: AtomicU32,
 }

@@ -17,18 +17,18 @@ use tokio::time::Instant;
 use super::Priority;
 use crate::Rate;
 
-/// The shares of a quota that periodic zone reads (`REGULAR`) and all work except failovers (`ROUTINE`) may use. Each
-/// is a percentage of the quota's rate, and a percentage of its burst capacity.
+/// The share of an API quota that periodic zone reads may use, as (percent of its rate, percent of its burst capacity).
+/// `ROUTINE` is the same limit for all work except failovers.
 const REGULAR: (u32, u32) = (40, 5);
 const ROUTINE: (u32, u32) = (60, 10);
 /// The percentage of a quota's capacity that is reserved for failovers. No routine request may use it.
 const RESERVE: u32 = 20;
-/// The percentage of a quota's capacity that must be free before a provider call other than a failover begins, in
-/// addition to the call's own requests. It exceeds the reserve for failovers, so that a call seldom has to pause
-/// halfway.
+/// A call to a DNS provider starts only when this percentage of the API quota is free, on top of the requests that the
+/// call needs. Failovers are exempt. The margin is larger than the part reserved for failovers (`RESERVE`), so that a
+/// call seldom has to pause halfway.
 const HEADROOM: u32 = 30;
-/// The highest percentage of a quota's capacity that a provider call waits to be free, however large the call is.
-/// Periodic zone reads alone never use so much of the quota that a call keeps waiting.
+/// A call to a DNS provider waits for free API quota before it starts. However large the call is, it needs at most this
+/// percentage of the quota to be free. Periodic zone reads alone never use enough to keep a call waiting.
 const MOST_HEADROOM: u32 = 50;
 
 pub(crate) struct Limit {
@@ -110,7 +110,8 @@ impl Limit {
         (self.rate.seconds.get() > 1).then(|| self.part(ROUTINE.1))
     }
 
-    /// Records sent requests in the model of the vendor's count.
+    /// Counts `requests` as sent at `now`, in the token bucket or sliding window that tracks how much of the vendor's
+    /// API quota is used.
     pub(crate) fn depart(&mut self, now: Instant, requests: u32) {
         match &mut self.spent {
             QuotaUsage::Bucket(bucket) => bucket.take(now, requests),
@@ -143,7 +144,7 @@ impl Limit {
         }
     }
 
-    /// How long until the quota has room for one request while leaving `kept` more unused.
+    /// How long until one request can be sent with enough quota left over for `kept` further requests.
     fn wait_beside(&self, now: Instant, kept: u32) -> Duration {
         let may_be_spent = self.capacity.saturating_sub(kept + 1);
         match &self.spent {
@@ -174,7 +175,7 @@ impl Bucket {
         self.full_at = self.full_at.checked_sub(earlier).unwrap_or(self.full_at);
     }
 
-    /// How long until the bucket is at most `tokens` short of full.
+    /// How long until the token bucket has refilled to at least its capacity minus `tokens`.
     fn wait(&self, now: Instant, tokens: u32) -> Duration {
         let missing = self.full_at.saturating_duration_since(now);
         missing.saturating_sub(self.spacing.saturating_mul(tokens))

@@ -306,7 +306,8 @@ mod tests {
 
     #[test]
     fn signatures_are_those_of_rfc_2104_under_a_derived_key() {
-        // Computed with Python's hmac: new(new(bytes(32), SIGNING).digest(), len("c") + "c" + "b").
+        // The expected value was computed with Python's `hmac`. The key is the HMAC-SHA256 of `SIGNING` under 32 zero
+        // bytes. The message is the length of "c" as a big-endian `u64`, then "c", then "b".
         let signature = ClusterKey::from_bytes(&[0; 32]).unwrap().sign("c", b"b");
         assert_eq!(
             hex::encode(signature),

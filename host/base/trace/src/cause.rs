@@ -14,7 +14,8 @@ const MAX_KEYS: usize = 256;
 
 static WRITTEN: Mutex<VecDeque<(Arc<str>, Cause)>> = Mutex::new(VecDeque::new());
 
-/// The trace context of a write, to which the resulting work can be attached.
+/// Identifies the tracing span that wrote a key to the store. Work that the write later triggers on the leader uses it
+/// to continue the same trace.
 #[derive(Debug, Clone)]
 pub struct Cause(SpanContext);
 

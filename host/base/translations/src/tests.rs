@@ -21,7 +21,8 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_')
 }
 
-/// Collects the id of each message in the source code, with every word in its definition as a possible argument name.
+/// Scans the Rust files under `path` for translatable messages, and maps each message id to the words in the code that
+/// defines the message. Those words are a superset of the message's argument names.
 fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
     let stem = path.file_stem().unwrap().to_str().unwrap();
     if ["tests", "message-macros"].contains(&stem) {

@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 /// The id of a message that concatenates parts, such as a list. Its argument `parts` holds the parts and their
 /// punctuation.
 pub const SEQUENCE: &str = "sequence";
-/// The id of a message that is a single word which the API also uses as a value, such as a state. Its argument `word`
-/// holds the word.
+/// The message id for translating a single API value, such as the name of a state. All such values share this id, and
+/// the message's argument `word` holds the value.
 pub const WORD: &str = "word";
 
 /// A translatable sentence, or a part of one. It is compared, ordered and printed as its English text. Cloning is

@@ -49,8 +49,9 @@ pub fn from_json<T: DeserializeOwned>(
     serde_path_to_error::deserialize(Objects(json))
 }
 
-/// A visitor wrapper that applies [`Objects`] to nested values. `IS_OBJECT` says that a struct is expected; as a
-/// constant, it keeps the compiler from generating the code that reads a struct from an array.
+/// A serde visitor wrapper that wraps nested deserializers in [`Objects`], so that a struct at any depth must be a JSON
+/// object, not an array. `IS_OBJECT` is true if a struct is expected here. It is a const parameter so that the compiler
+/// omits the code for reading that struct from an array.
 struct Within<V, const IS_OBJECT: bool> {
     visitor: V,
 }

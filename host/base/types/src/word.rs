@@ -1,4 +1,5 @@
-//! A value of an enum that only a later release knows. Answers keep it, so that a client can show it.
+//! Support for enum values that a newer release sends and this release does not know. A parsed API response keeps such
+//! a value as text, so that a client can still show it.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -6,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The maximum length of an unknown enum value in bytes, and the maximum number of such values that a process
-/// remembers.
+/// The maximum length in bytes of an unknown enum value. Such values are interned and never freed, so `MAX_WORDS` also
+/// limits their number.
 const MAX_BYTES: usize = 64;
 const MAX_WORDS: usize = 1_024;
 

@@ -27,11 +27,13 @@ use super::read::LARGEST_FILE;
 use super::{Form, Input, LONGEST_NAME, Places};
 use crate::failure::Failure;
 
-/// The kinds of form fields that visitors fill in and that set the value of a JSON member.
+/// The kinds of form fields that the user types into. Each such field sets one property of the JSON request body.
 const TYPED: [&str; 7] = ["text", "number", "numbers", "duration", "list", "rows", "json"];
-/// The kinds of hidden fields that give a JSON member its value or structure.
+/// The kinds of hidden form fields that set a property of the JSON request body to a fixed value, or declare it as an
+/// object, array or map.
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
-/// The kinds of visible fields that do not set a JSON member.
+/// The kinds of visible form fields that are not copied into the JSON request body, such as those for the URL's path
+/// and query.
 const OTHERS: [&str; 3] = ["pick", "path", "query"];
 fn required() -> Message {
     message!("console-is-empty-fill-it-in", "is empty; fill it in")
@@ -175,8 +177,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Parses a field into the value of its JSON member, or `None` if it is empty. If the visitor left the displayed
-    /// `old` value untouched, returns `old` exactly.
+    /// Converts the text of a form field to a JSON value, or `None` if the field is empty. If the user did not edit the
+    /// field, returns its stored value `old` exactly.
     fn value(
         &mut self,
         input: &'a Input,
@@ -302,8 +304,8 @@ impl Part<'_> {
     }
 }
 
-/// The value that an untouched field would submit when it displays `value`. Returns `None` for kinds of fields that
-/// never alter a value.
+/// Simulates showing `value` in a form field and submitting it unedited, which can change it: line endings are
+/// normalized, for example. Returns `None` for kinds of fields that preserve every value.
 fn as_shown(kind: &str, value: &Value) -> Option<Value> {
     match kind {
         "text" => Some(value.as_str()?.replace("\r\n", "\n").replace('\r', "\n").into()),
@@ -385,8 +387,8 @@ fn reach<'a>(document: &'a mut Value, path: &str) -> Result<&'a mut Value, Failu
     Ok(member)
 }
 
-/// Removes the member at `path`, and each parent object that this leaves empty. Returns whether `document` itself
-/// became empty.
+/// Removes the JSON property at `path`, and each parent object that this leaves empty. Returns whether `document`
+/// itself became empty.
 fn remove(document: &mut Value, path: &str) -> bool {
     let Value::Object(members) = document else {
         return false;

@@ -11,18 +11,19 @@ use super::document::find;
 /// The key of a template state variable: whether the form being rendered is the one that was submitted.
 const IS_SENT: &str = "form-is-sent";
 
-/// A submitted form that its page shows again. Templates get `values` as `form`, and the other fields as `draft`.
+/// The state of a submitted form, kept so that the page can show the form again with the user's input. Templates see
+/// the input (`values`) as the variable `form`, and the rest of this struct as `draft`.
 pub(crate) struct Draft<'a> {
     form: &'a Form,
     /// The field names and values with which a page can resubmit the form unchanged.
     pairs: Vec<(&'a str, String)>,
     values: BTreeMap<&'a str, String>,
-    /// For each array or map in the form, the path of each of its rows of fields, and the JSON item that the row was
-    /// made from.
+    /// The rows of each JSON array or map that the form edits. A row is the group of fields for one item, and is kept
+    /// as its path and the item's JSON.
     rows: BTreeMap<&'a str, Vec<(String, Value)>>,
     /// The field to focus: the first field of an added row, or the array or map from which a row was removed.
     focus: Option<String>,
-    /// The hosts that the provider's form has just proposed to add to the hosts that the provider's plugin may contact.
+    /// The hosts that the DNS provider form suggests adding to the allowlist of the provider's plugin.
     offers: BTreeSet<String>,
     pub(crate) keeps_file: bool,
 }
@@ -41,8 +42,8 @@ impl<'a> Draft<'a> {
             let collection = rows.entry(collection_of(row)).or_default();
             collection.push((row.to_owned(), item));
         }
-        // Keep each `secret:NAME` field only once, or the page would repeat the encrypted password that the field
-        // holds.
+        // A field named `secret:NAME` carries an encrypted password. Drop duplicates of such a field, so that the page
+        // contains the encrypted password only once.
         let mut sealed = BTreeSet::new();
         let pairs = form.pairs.iter();
         let pairs = pairs.filter(|(name, _)| !name.starts_with("secret:") || sealed.insert(name));

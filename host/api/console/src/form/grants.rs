@@ -1,9 +1,9 @@
 //! Finds the hosts in a provider's settings. Before saving, the provider's form proposes to allow the plugin to contact
 //! these hosts.
 //!
-//! A provider's form proposes hosts for the plugin's allowlist only if it has the field `grants`, which lists the
-//! settings that hold DNS servers rather than URLs. The field `offered` lists the hosts that were proposed already, so
-//! that a declined host is not proposed again.
+//! A form turns this feature on by having a field named `grants`. Settings are searched for URLs, except that those
+//! named in `grants` are read as addresses of DNS servers. The field `offered` lists the hosts that were proposed
+//! already, so that a declined host is not proposed again.
 
 use std::collections::BTreeSet;
 

@@ -17,7 +17,7 @@ impl Places {
         self.0.push((dotted(place), field.to_owned()));
     }
 
-    /// The name of the field at which a failure is shown.
+    /// The name of the form field next to which the page shows the error of a failed API request.
     pub(crate) fn field_of<'a>(&'a self, form: &'a Form, failure: &Failure) -> Option<&'a str> {
         let status = failure.status();
         if status == StatusCode::PRECONDITION_FAILED {
@@ -39,8 +39,9 @@ impl Places {
             .or_else(|| is_about_input.then(body)?)
     }
 
-    /// The form field for a path in the request's JSON. If several fields have that path, returns the last, which is
-    /// the most specific: the earlier ones are only the `<select>` that enables it or the start of its row.
+    /// Finds the form field that sets the JSON path `place` of the request body. If several fields were recorded for
+    /// the path, returns the last, which is the most specific. Earlier ones only select a variant or mark the start of
+    /// a list item.
     fn at(&self, place: &str) -> Option<&str> {
         let found = self.0.iter().rfind(|(known, _)| known == place);
         found.map(|(_, field)| field.as_str())
@@ -66,8 +67,8 @@ impl Places {
             let mut typed = below.iter().filter(|field| !field.starts_with("pick:"));
             typed.find(|field| form.get(field) == Some(word)).copied()
         });
-        // If the field at the error's path is only a `<select>` that enables other fields, prefer another field that
-        // the error message names.
+        // A `pick:` field is a `<select>` that only chooses which other fields apply. Show the error at the field that
+        // its message names instead, if there is one.
         let own = self.at(place).map(|field| match field.starts_with("pick:") {
             true => named("").unwrap_or(field),
             false => field,

@@ -15,7 +15,8 @@ use super::Form;
 static KEY: LazyLock<ClusterKey> = LazyLock::new(ClusterKey::random);
 
 impl Form {
-    /// Fills each password field that was left empty with the password sealed in its `secret:NAME` field.
+    /// Restores passwords that the user entered in an earlier submission of the form. Each empty password field `NAME`
+    /// gets the decrypted value of its companion field `secret:NAME`.
     pub(super) fn open_secrets(&mut self, token: Option<&str>) {
         let kept = self.filled("secret").into_iter();
         let opened: Vec<(String, String)> = kept

@@ -16,8 +16,8 @@ pub(super) static PAGES: &[Page] = &[
     page("/ui/dns/site", "dns/site.html", &[SITE]),
     page("/ui/dns/new-site", "edit/site.html", &[SITES]),
     page("/ui/dns/edit-site", "edit/site.html", &[SITE]),
-    // The service forms list the sites, which a role that is limited to zones may read, and the providers, which it may
-    // not.
+    // The two forms for DNS services load the lists of sites and providers. A role that is limited to certain zones may
+    // read only the list of sites.
     page("/ui/dns/new-service", "edit/service.html", &[SITES, PROVIDERS]),
     page("/ui/dns/edit-service", "edit/service.html", &[SERVICE, SITES, PROVIDERS]),
     page(

@@ -168,9 +168,9 @@ impl Section for Clusters {
                 let warnings = report.into_iter().flat_map(|it| it.warnings);
                 context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
             };
-            // Switch a cluster to watch-only mode before its credentials change, but to managed mode after they change.
-            // This way Portolan stops managing the nodes with the old credentials, and starts managing them with the
-            // new ones.
+            // The order matters, because Portolan must not manage the nodes while their credentials are being replaced.
+            // So a switch to watch-only mode comes before the change of credentials, and a switch to managed mode comes
+            // after it.
             let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
             if switches && mode == Mode::Watch {
                 note(shards.provisioner.set_mode(namespace, name, mode).await?);

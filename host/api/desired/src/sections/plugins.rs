@@ -64,9 +64,8 @@ impl Section for Plugins {
             };
             let TrustedVersion { digest } = parse_with(&after.fields, &Value::Null)?;
             if !context.is_rehearsal {
-                // Force the change of the plugin's version. The dry run has already validated everything that uses the
-                // plugin in its final form, and later writes of this apply update whatever does not fit the new version
-                // yet.
+                // Switch to the new plugin version with `force`, even if some stored settings do not fit it yet. Later
+                // writes of this apply update those settings, and the dry run has already validated the end result.
                 plugins.accept(name, digest, who.name(), true).await?;
                 return Ok(());
             }

@@ -192,8 +192,9 @@ impl Section for ServiceResource {
         Ok(normal(&service))
     }
 
-    /// Keeps the stored attributes that a file omits. Also fills the service's domain name into its health check, as
-    /// storing the service does, so that this does not show as a difference.
+    /// Completes a service from a desired-state file, so that comparing it with the stored service shows no false
+    /// differences. Copies the stored attributes that the file omits, and defaults the health check's host name to the
+    /// service's domain, as storing it would.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
         let [own, before] = [&*wanted, stored]
             .map(|it| serde_json::from_value::<Attributes>(it.get("attributes")?.clone()).ok());

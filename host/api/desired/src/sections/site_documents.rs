@@ -21,9 +21,10 @@ use crate::schema::entry_schema;
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::{Context, DesiredState};
 
-/// Declares resources that `Sites` stores. `given` extracts the operator's settings from the resource's API
-/// representation. `revision` is the revision that an apply uses for compare-and-swap, or `None` if the daemon also
-/// writes to the document. A resource with secrets implements its desired-state section in a separate file.
+/// Declares the API resource types that `Sites` stores, and their sections in desired-state files. Each declaration has
+/// an expression `given`, which extracts the operator's settings from the resource, and an expression `revision`, which
+/// gives the revision for compare-and-swap (`None` if the daemon also writes to the document). A resource with secrets
+/// implements its section in a separate file.
 macro_rules! declare {
     ($(
         $resource:ident in $collection:ident {

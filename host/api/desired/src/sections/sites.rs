@@ -26,7 +26,8 @@ const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("si
 /// cannot express.
 const NEVER: &str = "none";
 
-/// Normalizes the fields `lines` and `fallback`, either of a site or of a service's override of that site's settings.
+/// Rewrites the `lines` and `fallback` of a site, or of a service's override for a site, in canonical form. ISP lines
+/// are sorted, a line with the default priority becomes just its name, and a null `fallback` becomes `"none"`.
 pub(super) fn shorten_choice(fields: &mut Fields) {
     let lines = fields.get_mut("lines").and_then(Value::as_array_mut);
     for line in lines.into_iter().flatten() {
@@ -61,7 +62,8 @@ pub(super) fn read_never(fields: &mut Fields) {
     }
 }
 
-/// Allows `"none"` for `fallback` in the schema of a site or an override.
+/// Extends a JSON schema so that `fallback` accepts `"none"` as well as a priority. `"none"` means that the site never
+/// takes over other ISP lines.
 pub(super) fn allow_never(schema: &mut Value) {
     let fallback = &mut schema["properties"]["fallback"];
     *fallback = json!({

@@ -52,7 +52,8 @@ async fn import(
     Ok(Json(imported.await?))
 }
 
-/// `POST /api/v1/dns/line-sources/{name}/download`
+/// `POST /api/v1/dns/line-sources/{name}/download`: asks the leader to download this list of IP networks from its URL
+/// now.
 async fn download(
     State(state): Shared,
     Names(name): Names,

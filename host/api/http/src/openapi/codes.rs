@@ -155,8 +155,8 @@ mod tests {
         let text = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"))
             .replace(";Self::new(status,", ",")
             .replace("TLS_REQUIRED", "\"tls_required\"");
-        // The cluster routes answer `unexpected_json` with 400 instead of 422. The scan of the source below does not
-        // find that pair.
+        // Add status 400 with the code `unexpected_json` by hand. The cluster routes use this combination instead of
+        // the usual 422, and the source scan below cannot find it.
         let mut used = BTreeSet::from([(400, "unexpected_json")]);
         for status in 400..600 {
             let reason = StatusCode::from_u16(status).unwrap().canonical_reason();

@@ -73,7 +73,8 @@ fn rewrite(schema: &mut Value) {
     }
 }
 
-/// A choice of constants becomes an `enum`, whose description lists their meanings.
+/// Rewrites a JSON schema's `oneOf` or `anyOf` of string constants as a single `enum`. The constants' descriptions are
+/// merged into the schema's description.
 fn enums(schema: &mut Keywords) {
     if let Some(constant) = schema.remove("const") {
         schema.insert("enum".into(), json!([constant]));
@@ -153,7 +154,8 @@ fn maps(schema: &mut Keywords) {
     if !schema.get("type").is_some_and(is_object) || schema.contains_key("properties") {
         return;
     }
-    // Every map with `patternProperties` has numeric keys and a single pattern, so no pattern is overwritten here.
+    // Replace `patternProperties` with `propertyNames` and `additionalProperties`. These can express only one pattern,
+    // which is enough: the API's only such maps have numeric keys and a single pattern.
     if let Some(Value::Object(patterns)) = schema.remove("patternProperties") {
         for (pattern, values) in patterns {
             schema.insert("propertyNames".into(), json!({"pattern": pattern}));

@@ -46,8 +46,9 @@ pub(super) fn name_variants(schemas: &mut Map<String, Value>) {
     schemas.append(&mut named);
 }
 
-/// Simplifies a variant that has no fields of its own. The TypeScript output of openapi-generator does not compile if a
-/// reference has a description or points to an enum, and it serializes a set as `{}`.
+/// Simplifies the schema of a union variant that has no fields of its own, to avoid bugs in openapi-generator's
+/// TypeScript output. Drops the description from a `$ref` and inlines a referenced enum, because neither would compile.
+/// Drops `uniqueItems`, because a set would be serialized as `{}`.
 fn bare(variant: &Value, schemas: &Map<String, Value>) -> Value {
     let mut target = resolve(variant, schemas).clone();
     let is_enum = target["enum"].is_array() || target["oneOf"][0]["const"].is_string();

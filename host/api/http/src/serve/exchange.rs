@@ -42,8 +42,9 @@ impl Exchange {
         Ok(Self(busy))
     }
 
-    /// Ends the request. A streamed response keeps the connection busy until it is complete, or is refused if
-    /// connections are scarce. Refusing is safe, because only reads stream.
+    /// Marks the request as finished. If the response is streamed, the connection stays marked as busy until the stream
+    /// ends. When too many connections are busy, a streamed response is replaced by a 503 error, which is safe because
+    /// only read requests stream.
     pub(super) fn end(self, response: Response) -> Result<Response, ApiError> {
         let is_complete = response.body().size_hint().exact().is_some();
         match self.0.lock().take().filter(|_| !is_complete) {

@@ -23,7 +23,7 @@ use tokio::task::{unconstrained, yield_now};
 
 use super::HTTP2_STREAMS;
 
-/// The number of waiting requests that one poll of a connection starts.
+/// How many queued HTTP/2 requests begin to run each time their connection's future is polled.
 const TURN: usize = 32;
 
 /// The requests that have arrived, and have not begun.
@@ -68,7 +68,8 @@ impl Multiplexer {
             while let Poll::Ready(Some(())) = unconstrained(running.next()).poll_unpin(cx) {}
             let ended = connection.as_mut().poll(cx);
             if !self.0.lock().is_empty() {
-                // Schedule the next poll of this connection, after the other tasks of this thread have run.
+                // Requests are still queued, so wake this task again to start them, but let the thread's other tasks
+                // run first.
                 let _ = pin!(yield_now()).poll(cx);
             }
             ended

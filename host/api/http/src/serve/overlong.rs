@@ -27,9 +27,9 @@ pub(super) struct GuardedStream<S> {
     /// The stream, and the channel that returns it to the server. `None` once it has been returned.
     lent: Option<(S, oneshot::Sender<S>)>,
     slot: Arc<Slot>,
-    /// The id of the period without a running request in which the stream was last flushed; `None` if a request was
-    /// running. Anything written later in that same period must be hyper's own response, and not part of a handler's
-    /// body.
+    /// Identifies the idle period (a gap between two requests) in which the stream was last flushed. `None` if it was
+    /// flushed during a request. A later write in the same idle period cannot come from a handler, so it must be a
+    /// response that hyper generated itself.
     flushed_in: Option<u64>,
 }
 

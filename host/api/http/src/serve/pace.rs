@@ -14,7 +14,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::memory::SHORT;
 
-/// The maximum number of bytes that a body transfers in one turn.
+/// Long HTTP bodies take turns to transfer data. This is the most bytes that one body may transfer before it queues
+/// again.
 const SLICE: usize = 256 << 10;
 /// How many slices are granted before the pacer yields to other tasks.
 const TURNS: usize = 4;

@@ -44,7 +44,7 @@ pub(crate) async fn shard(
     Ok(data(OneShard { shard: view }))
 }
 
-/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}`
+/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}`: removes a shard from a database cluster.
 pub(crate) async fn delete_shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,

@@ -107,7 +107,8 @@ pub(crate) async fn preview(
     Ok(data(state.shards.provisioner.preview(&namespace, &cluster).await?))
 }
 
-/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`
+/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`: sets whether Portolan manages a database cluster or
+/// only watches it.
 pub(crate) async fn put_mode(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

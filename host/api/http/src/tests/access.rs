@@ -465,7 +465,7 @@ async fn a_role_with_patterns_reaches_only_matching_keys_zones_and_clusters() {
         ("/api/v1/namespaces/shop/clusters", true),
         ("/api/v1/namespaces/shopping/clusters", false),
         ("/api/v1/namespaces/shop/clusters/cart", true),
-        // Reading passwords needs write access.
+        // `?secrets=true` reveals the cluster's passwords, so it must be refused to a role without write access.
         ("/api/v1/namespaces/shop/clusters/cart?secrets=true", false),
         ("/api/v1/namespaces/shop/clusters/cart?%73ecrets=true", false),
         ("/api/v1/namespaces", false),

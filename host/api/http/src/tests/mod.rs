@@ -68,7 +68,8 @@ impl Daemon {
         Self::closed_within(LimitOptions::default()).await
     }
 
-    /// Starts a single-member group that requires credentials and applies these limits to each client.
+    /// Starts a test daemon, as a single-member Raft group, that requires authentication and enforces `limits` on each
+    /// client.
     pub(super) async fn closed_within(limits: LimitOptions) -> Self {
         let options = AccessOptions { required: true, limits, ..AccessOptions::default() };
         let daemon = Self::start_in(StartMode::Bootstrap, None, options).await;

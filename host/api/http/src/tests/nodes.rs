@@ -71,8 +71,8 @@ async fn a_follower_without_a_group_answers_that_it_waits_to_be_added() {
         let (code, word, info) = post(&daemon, GET_INFO, request).await;
         assert_eq!((code, word.as_str()), (201, "Mafu?"));
         assert_eq!(info["workMode"], "follower");
-        // The answer includes the shared secret, because the DNS node that adds this member stores it and sends it with
-        // later updates.
+        // The response must include the CocoaSyncer protocol's shared secret. The peer that adds this member stores the
+        // secret and sends it with later updates.
         assert_eq!(info["cocoaSecret"], SECRET);
     }
     daemon.member.lifecycle().shutdown().await.unwrap();

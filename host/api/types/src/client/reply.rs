@@ -104,8 +104,9 @@ fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Resul
     }
 }
 
-/// Removes the unknown `field` at serde's error path, which may end early at a flattened struct. In a list, later items
-/// of the same shape lose the field too, so that the list is not parsed again for each item.
+/// Removes from `json` a `field` that serde rejected as unknown. `path` is the location that serde reported; with
+/// `#[serde(flatten)]` it may point only to an ancestor of the field. If the path crosses an array, the field is also
+/// removed from later items of the same shape, to avoid parsing again for each item.
 fn remove_at(json: &mut Value, path: &[&Segment], field: &str) -> bool {
     match (path, json) {
         ([], json) => remove(json, field),

@@ -31,7 +31,8 @@ const MARK: &[u8] = br#"{"$message":"#;
 enum Form {
     Text,
     WithIds,
-    /// Serializes messages for an API response, and collects those that have been written so far.
+    /// The serialization mode for API responses. The vector collects each message that is serialized, so that the
+    /// console can translate it later.
     ForClients(Vec<Message>),
 }
 
@@ -71,8 +72,8 @@ pub fn answer(value: &impl Serialize) -> Vec<u8> {
     keeping_ids(|| serde_json::to_vec(value)).unwrap_or_default()
 }
 
-/// The translatable messages in the JSON of an API response. The response carries them as an extension, for the
-/// console.
+/// The translatable messages that occur in the JSON of an API response. This list is stored in the response's
+/// `http::Extensions`, where the web console reads it.
 #[derive(Clone, Default)]
 pub struct Written(Arc<Mutex<Vec<Message>>>);
 

@@ -24,11 +24,13 @@ const MAX_DENSITY: usize = 48;
 
 /// A JSON object or array whose end has not been reached yet.
 struct Open<'a> {
-    /// How many more items fit into the first allocation, and the bytes that each item after those takes.
+    /// For estimating the memory of this JSON object or array once parsed: (how many more items fit in its initial heap
+    /// allocation, the bytes that each further item adds).
     room: (usize, usize),
-    /// At the start of this object or array: the length of the remaining text, and the bytes counted so far.
+    /// Two counters as they were when this JSON object or array began: (bytes of input not yet scanned, estimated
+    /// memory of the values scanned so far).
     start: (usize, usize),
-    /// The name of the current field, with its quotes. Empty in an array.
+    /// The key, including its quotes, of the property being scanned in this JSON object. Empty for an array.
     field: &'a [u8],
 }
 

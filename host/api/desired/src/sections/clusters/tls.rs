@@ -58,8 +58,8 @@ pub(super) fn wanted(
     };
     let mut tls: TlsSettings = parse(fields)?;
     if tls.key.is_some() {
-        // A dry run does not fall back to the stored private key: a request that only previews changes may omit the new
-        // key, and the stored key may not match the new certificate.
+        // If the request has no private key, use the stored key, except in a dry run. A preview may give a new
+        // certificate without its key, and checking it against the old key would report a false mismatch.
         let stored = before.secrets.get(TLS_KEY).filter(|_| !is_rehearsal);
         let key = after.secrets.get(TLS_KEY).or(stored);
         tls.key = key.map(|key| key.expose_secret().to_owned().into());
