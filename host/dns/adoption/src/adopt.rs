@@ -74,7 +74,7 @@ pub struct ReleaseSpec {
     pub all: bool,
 }
 
-/// What a release has done, or would do.
+/// The result of releasing a zone's record sets from Portolan's management, or of a dry run of that.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReleaseReport {
     /// The zone.

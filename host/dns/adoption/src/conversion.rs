@@ -241,7 +241,8 @@ pub(crate) async fn preview(
     Ok(ServiceConversion { proposal, changes, plans })
 }
 
-/// Refuses a proposal that a role limited to this zone could not create through the site and service APIs.
+/// Checks that a user whose role is limited to one zone may create the proposed service. The limits are those of the
+/// site and service APIs: for example, such a user may not create sites.
 fn check_within_zone(
     proposal: &ServiceProposal,
     snapshot: &SteeringSnapshot,

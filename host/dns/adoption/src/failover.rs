@@ -309,8 +309,8 @@ impl Adoption {
         join_all(tried).await.into_iter().collect()
     }
 
-    /// Creates the failover service, and binds its zone if necessary. Returns the provider, and how it will serve the
-    /// name.
+    /// Creates the failover service for a name, and assigns the name's zone to a DNS provider if necessary. Returns the
+    /// provider's name, and a `Takeover` with the effective TTL, proxy status and warnings.
     async fn create(
         &self,
         spec: &NameFailoverSpec,
@@ -347,8 +347,8 @@ impl Adoption {
         .await
     }
 
-    /// Stores the new sites and the changed service in one transaction, which also takes over any records that were
-    /// added at the name since the service was created.
+    /// Updates the existing failover service of a name. One transaction stores the service and any sites that it newly
+    /// needs, and adopts the DNS records that were added at the name since the service was created.
     async fn update(
         &self,
         spec: &NameFailoverSpec,

@@ -16,7 +16,7 @@ use portolan_types::Revision;
 #[derive(Default)]
 pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
-    /// The zone and provider for which the set of owned record keys (`keys`) was built.
+    /// The zone and provider that this cache belongs to. If either changes, the cache is rebuilt.
     source: Option<(ZoneCopy, BindingIdentity)>,
     /// The store revision at which the cached set of owned record keys was last updated, and the number of stored
     /// ownership documents at that revision.
@@ -37,8 +37,8 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // Detect deleted ownership documents by counting the documents that already existed at the last update. If the
-        // count has changed, rebuild the set of owned keys from scratch.
+        // Rebuild the cache if an ownership document was deleted. A deletion shows in the count: fewer documents date
+        // from before the last update than that update counted.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

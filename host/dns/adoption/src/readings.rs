@@ -51,7 +51,7 @@ type Outcome<T> = Result<Arc<Reading<T>>, SteeringError>;
 struct CachedReading<T> {
     /// The result of the read. `None` while the read is running.
     outcome: watch::Receiver<Option<Outcome<T>>>,
-    /// Whether a request has received the result.
+    /// Whether the result of this cached provider read has already been returned to an API request.
     is_claimed: bool,
 }
 
@@ -68,7 +68,7 @@ impl<T> CachedReading<T> {
     }
 }
 
-/// A cache of provider reads with results of type `T`.
+/// Caches the results of slow queries to DNS providers. `T` is the type of a result.
 pub(crate) struct Readings<T>(Arc<Mutex<HashMap<ReadingKey, CachedReading<T>>>>);
 
 impl<T> Clone for Readings<T> {

@@ -13,8 +13,8 @@ pub enum DeploymentRole {
     Waiting,
     /// The member has joined a CocoaSyncer deployment, and accepts the configurations that it sends.
     Follower,
-    /// The member leads a Raft group with other members. It refuses configurations from CocoaSyncer, while the other
-    /// members accept them.
+    /// This member is the Raft leader of a group with several members, and acts as a CocoaSyncer leader. As in
+    /// CocoaSyncer, a leader refuses configurations that are pushed to it.
     Leader,
 }
 
@@ -23,8 +23,8 @@ impl DeploymentRole {
         let (member, data) = (steering.member(), snapshot.data());
         let mut sites = snapshot.all_sites();
         let own = sites.find(|site| site.member == Some(member.id()));
-        // A member that is itself a CocoaSyncer node keeps the role of follower, so that it still accepts the
-        // deployment's configuration after winning a Raft election.
+        // A member that is listed as a CocoaSyncer node stays a CocoaSyncer follower even if it is the Raft leader.
+        // Otherwise, winning a Raft election would make it refuse the configurations that CocoaSyncer pushes.
         let is_node = own.is_some_and(|site| data.node(&site.code).is_some());
         let leads_others = member.leadership().borrow().is_self && snapshot.members.len() > 1;
         if leads_others && !is_node {

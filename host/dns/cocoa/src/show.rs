@@ -55,7 +55,7 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
         // Mask this member's CocoaSyncer secret in the response. The client does not need it, because it had to send
         // the secret to get this response.
         cocoa_secret: Hidden::masked(),
-        // A daemon cannot tell whether it is behind a reverse proxy.
+        // Always report `reverse_proxy` as false, because the daemon cannot tell whether it is behind a reverse proxy.
         reverse_proxy: false,
         other_cocoa_syncer: Some(snapshot.all_sites().map(|it| node(it, facts)).collect()),
         cocoa_managed_service: Some(services.chain(data.idle.iter().cloned()).collect()),

@@ -47,7 +47,8 @@ impl DeploymentSnapshot {
         serving.map(|(name, _)| name)
     }
 
-    /// The platform name under which CocoaSyncer sees a provider binding.
+    /// The name of a DNS account in CocoaSyncer's API, which calls it a platform: `Ali` for Alibaba Cloud DNS, and
+    /// otherwise the account's own name.
     pub(crate) fn platform(&self, name: &BindingName) -> String {
         let plugin = self.bindings.get(name).map(|it| it.document.plugin.as_str());
         if plugin == Some(ALI_PLUGIN) || name.as_str().eq_ignore_ascii_case(ALI) {

@@ -36,7 +36,8 @@ fn node(code: &str, isps: Value, network: &str) -> Value {
     })
 }
 
-/// The `cocoaBasic` object as a CocoaSyncer leader sends it: the three lists, and zero values for everything else.
+/// The `cocoaBasic` JSON object as a CocoaSyncer leader sends it: the given nodes, services and DNS accounts, with all
+/// other fields empty or zero.
 fn pushed(nodes: Value, services: Value, platforms: Value) -> Value {
     json!({
         "apiPort": 0, "nodeName": "", "nodeCode": "", "nodeAddress": "", "workMode": "",

@@ -19,7 +19,8 @@ const MASK: &str = "***";
 pub struct NodeCall {
     /// The secret of the node that is called.
     pub cocoa_secret: Hidden,
-    /// The nodes, services and DNS accounts that the caller pushes.
+    /// The configuration that the calling CocoaSyncer node pushes: its nodes, services and DNS accounts. CocoaSyncer's
+    /// protocol names this field `cocoaBasic`.
     pub cocoa_basic: ClusterInfo,
 }
 
@@ -44,7 +45,8 @@ impl NodeAnswer {
     pub const WAITING: u16 = 201;
     /// The request does not contain the node's secret.
     pub const WRONG_SECRET: u16 = 401;
-    /// The called node is a leader, so it refuses the configuration that was sent.
+    /// The result code for a configuration that was pushed to a leader. In CocoaSyncer, only followers accept pushed
+    /// configurations.
     pub const LEADER: u16 = 405;
 
     /// An answer with a result code, and the status text that CocoaSyncer sends for that code.
@@ -103,8 +105,9 @@ pub struct ClusterInfo {
 }
 
 impl ClusterInfo {
-    /// Puts `secret`, which came with the request, into the answer unmasked as this node's own secret. When
-    /// CocoaSyncer's command line adds a node, it stores the secret from the answer and uses it for later pushes.
+    /// Copies the secret that the caller sent into the response, unmasked, as the secret of the responding node.
+    /// CocoaSyncer's command line needs this when it adds a node: it stores the secret from the response for later
+    /// pushes.
     pub fn echo_secret(&mut self, secret: &Hidden) {
         let secret = Hidden { is_echoed: true, ..secret.clone() };
         let own = &self.node_code;

@@ -17,7 +17,8 @@ const LONGEST_LABEL: usize = 63;
 /// The range of names that an NSEC record covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
-    /// The NSEC record covers only the requested name.
+    /// An ordinary name, not a delegation. The next name in its NSEC record is the immediate successor, so the record
+    /// denies no other name.
     Name,
     /// A delegation. The names below it belong to another zone, so the next name is beyond them (RFC 9824 §3.4).
     Delegation,
@@ -42,8 +43,8 @@ pub fn nsec(name: &Name, origin: &Name, denied: Denied, types: &[RecordType]) ->
     opaque(RecordType::NSEC, data)
 }
 
-/// The labels of the next possible name in canonical order (RFC 4471 §3.1.2). After the last possible name comes the
-/// zone's apex, which has `of_origin` labels.
+/// Returns the labels of the name that directly follows `name` in canonical DNS order (RFC 4471 §3.1.2). The last
+/// possible name wraps around to the zone's apex. `of_origin` is the number of labels in the apex name.
 fn successor(name: &Name, of_origin: usize, denied: Denied) -> Vec<Vec<u8>> {
     let mut labels: Vec<Vec<u8>> = name.iter().map(<[u8]>::to_ascii_lowercase).collect();
     let length = |labels: &[Vec<u8>]| labels.iter().map(|it| it.len() + 1).sum::<usize>() + 1;
@@ -60,7 +61,8 @@ fn successor(name: &Name, of_origin: usize, denied: Denied) -> Vec<Vec<u8>> {
         }
         while label.pop_if(|last| *last == u8::MAX).is_some() {}
         if let Some(last) = label.last_mut() {
-            // Skip the upper-case letters, because canonical order sorts them as lower-case ones.
+            // Increment the label's last byte. Jump from `@` to `[`, over `A` to `Z`, because canonical order sorts
+            // upper-case letters as lower-case.
             *last = if *last == b'@' { b'[' } else { *last + 1 };
             break;
         }

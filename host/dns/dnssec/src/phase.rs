@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SigningPhase {
-    /// Answers are signed, and resolvers may still have unsigned ones.
+    /// Signing has begun, but resolvers may still have unsigned answers in their caches.
     Signing,
     /// The zone is ready, and waits for its DS record to be added to the parent zone.
     AwaitingDs,

@@ -23,7 +23,8 @@ pub struct ZoneObservation {
     pub parent: Result<ParentDs, Message>,
     /// The members that have not confirmed that they have read the current version of the zone's keys.
     pub silent: Vec<u64>,
-    /// The problems that keep other members from serving the zone with signatures.
+    /// The problems that prevent other members of the Raft group from serving this zone with DNSSEC signatures, one
+    /// message per problem.
     pub faults: Vec<Message>,
     /// The longest TTL in the zone, in seconds. It is used only if [`ZoneKeys::needs_ttl`].
     pub longest_ttl: u32,
@@ -173,8 +174,8 @@ impl ZoneKeys {
             Unsigning => self.ds_ttl,
             _ => longest_ttl,
         };
-        // The end of signing does not wait for unreachable members, because only the parent's DS record has to expire
-        // from caches.
+        // When DNSSEC is being turned off, do not wait for unreachable members. In that phase, only the parent zone's
+        // DS record has to expire from resolver caches.
         self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
         // Add 10 % and one second to the wait for resolver caches, for answers in flight and for a later leader whose
         // clock differs.

@@ -40,7 +40,8 @@ pub struct SigningView {
     /// Whether the phase waits for a parent zone that cannot be queried, so that an operator may confirm the DS record
     /// by hand.
     pub can_be_confirmed: bool,
-    /// The members that have to respond before the wait for resolver caches can begin.
+    /// The members that have not confirmed the zone's current DNSSEC keys. Until they do, the timer that lets old
+    /// answers expire from resolver caches does not start.
     pub silent_members: Vec<u64>,
     /// Messages about the problems with the zone's DNSSEC signing.
     pub troubles: Vec<Message>,

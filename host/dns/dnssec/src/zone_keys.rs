@@ -51,7 +51,8 @@ pub struct ZoneKeys {
     /// Whether an operator has confirmed the DS records of a parent that cannot be queried.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_confirmed: bool,
-    /// The members that have to respond before the wait for resolver caches can begin.
+    /// The members that have not confirmed the zone's current DNSSEC keys. Until they do, the timer that lets old
+    /// answers expire from resolver caches does not start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) awaited: Vec<u64>,
     /// The problems that keep members from serving the zone signed.

@@ -122,9 +122,9 @@ pub fn offers(
     lines.filter_map(offer).collect()
 }
 
-/// The address families in which a service has records: those that its sites have, or else all that the service asks
-/// for. Sites that are host names count only if no other site has addresses, so that a spare CDN does not get all
-/// clients of a family that the other sites lack.
+/// The address families (IPv4, IPv6) for which a service publishes records: the configured families in which one of its
+/// sites has an address, or all configured families if there is no such site. Sites given by host name count only if no
+/// other site has addresses. Otherwise a standby CDN with IPv6 would get all IPv6 clients of an IPv4-only service.
 pub(crate) fn service_families(
     service: &Service,
     sites: &[Site],

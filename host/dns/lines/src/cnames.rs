@@ -56,8 +56,8 @@ pub fn use_cnames(
     choice.warnings
 }
 
-/// Where an ISP line's address records are left untouched because the desired addresses are unknown, also keeps the
-/// existing CNAME that replaces them.
+/// If the desired addresses for an ISP line are unknown, its existing A and AAAA records are kept. This function
+/// extends that rule to a CNAME that Portolan wrote on the line instead of address records.
 fn keep_cnames(composed: &mut Composed, zone: &ZoneContext<'_>) {
     let is_replaced = |cname: &RecordKey| {
         let mut desired = composed.desired.iter();

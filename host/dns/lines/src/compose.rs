@@ -33,7 +33,7 @@ pub struct Served {
 pub struct Composed {
     /// The desired record sets, sorted by key.
     pub desired: Vec<Desired>,
-    /// Record sets that stay as they are, and why.
+    /// The record sets that must be neither changed nor deleted at the provider, each with the reason.
     pub kept: BTreeMap<RecordKey, Message>,
     /// The record sets that cannot be written to the provider as configured, and why.
     pub refused: Vec<Refusal>,
@@ -222,8 +222,8 @@ impl Composition<'_> {
                     Err(why) => {
                         self.out.kept.insert(key, message!("line-kept", "kept: {why}"));
                     }
-                    // Leave the record set as it is, without reporting an error: it is normal for all nodes of a
-                    // cluster to have addresses of one family only.
+                    // The cluster has no node with an address of this family (IPv4 or IPv6). That is normal, so leave
+                    // any existing record set unchanged and report no error.
                     Ok(_) if addresses.is_empty() => {
                         let why = message!(
                             "line-kept-cluster",

@@ -17,8 +17,9 @@ pub struct EvacuatedSite {
     /// The site named to take over the evacuated site's lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether the evacuated site is back in service. This stored entry is kept afterwards, because its revision counts
-    /// towards the revision of the plans for DNS failover without a quorum, which must never decrease.
+    /// Whether the evacuated site is back in service. The entry is flagged rather than deleted, because the version of
+    /// the plans for failover without a quorum is computed from its store revision. Deleting the entry could make that
+    /// version decrease.
     pub has_returned: bool,
 }
 

@@ -44,7 +44,8 @@ impl FailBack {
         *self == Self::Automatic
     }
 
-    /// Whether lines fail back automatically at `now_ms` (milliseconds since 1970).
+    /// Whether automatic fail-back is allowed at `now_ms` (milliseconds since 1970). A scheduled fail-back is allowed
+    /// only inside its daily time window.
     pub fn is_open(&self, now_ms: u64) -> bool {
         let Self::Window { from, to, time_zone } = *self else {
             return self.is_automatic();

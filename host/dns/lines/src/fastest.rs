@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The largest `margin_ms`. No health check takes longer than this.
 const MAX_MARGIN_MS: u32 = 60_000;
-/// The largest `hold_ms`: one day.
+/// The upper limit (one day) of `hold_ms`, the minimum time between two latency-based moves of an ISP line.
 const MAX_HOLD_MS: u64 = 86_400_000;
 
 /// The settings for moving each line of a service to the site with the lowest latency, as measured by members inside

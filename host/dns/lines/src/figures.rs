@@ -113,8 +113,8 @@ impl Figures {
         current
     }
 
-    /// The figures after applying a report, for a service with these lines and sites. Stored figures of other lines and
-    /// sites are dropped.
+    /// Returns a service's stored metrics (demand per ISP line, load per site), updated with the new values in
+    /// `report`. Entries for anything not in `lines` or `sites` are dropped.
     pub fn with(
         &self,
         report: &FigureReport,
@@ -146,7 +146,8 @@ impl Figures {
     }
 }
 
-/// Merges reported amounts into `figures`. Fails with the first reported key that is not in `known`.
+/// Updates stored metrics (demand per ISP line, or load per site) with newly reported values. A reported `None` deletes
+/// the entry. Fails with the first key that has a value but is not in `known`.
 fn merge<'r, K: Ord + Clone>(
     figures: &mut BTreeMap<K, Figure>,
     reported: &'r BTreeMap<K, Option<Amount>>,

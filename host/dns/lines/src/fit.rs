@@ -41,8 +41,8 @@ impl ZoneContext<'_> {
     }
 }
 
-/// Adapts the result of [`crate::compose`] for these services to the zone's current state. Returns warnings about
-/// record sets that were left alone.
+/// Adjusts the services' desired record sets to the records that already exist in the zone. For example, it leaves
+/// unmanaged records alone and applies `update_only`. Returns warnings about the record sets that were left alone.
 pub fn fit(composed: &mut Composed, services: &[Served], zone: &ZoneContext<'_>) -> Vec<Refusal> {
     if services.is_empty() {
         return Vec::new();
@@ -88,8 +88,8 @@ impl Fitting<'_> {
         let lines = served.owners.lines.keys().chain(self.zone.views);
         let lines: Vec<&LineCode> = lines.chain(service.lines.iter().flatten()).collect();
         let keys = |family| lines.iter().map(move |line| record_key(name, family, line));
-        // Collect the address families that have a site or cluster node to serve them, even if the DNS provider does
-        // not support their ISP lines.
+        // Collect the address families (IPv4, IPv6) that the service uses. A family counts if a site is assigned to
+        // serve it, even if no record can be written for that site, or if it has a desired record set.
         let is_owned = |family| served.owners.lines.values().any(|it| it.contains_key(&family));
         let in_use = families()
             .filter(|it| is_owned(*it) || keys(*it).any(|key| self.desired.contains_key(&key)));
@@ -125,8 +125,8 @@ impl Fitting<'_> {
         }
     }
 
-    /// Keeps Portolan's existing record sets on ISP lines that no site serves yet. These sets were written for the
-    /// operator-defined records or the service that had the name before.
+    /// Keeps Portolan's existing records at a service's name on each ISP line until a site is assigned to that line.
+    /// Such records are left from the name's earlier configuration: static records, or another service.
     fn keep_until_decided(&mut self, served: &Served, name: &DomainName) {
         let (service, owners) = (&served.service, &served.owners.lines);
         let is_needed = |line: &LineCode| match &service.lines {
@@ -182,13 +182,14 @@ impl Fitting<'_> {
         }
     }
 
-    /// Whether the record set with this key is desired, or a CNAME that replaces it.
+    /// Whether the desired record sets include either `key` or a CNAME with the same name and ISP line.
     fn is_desired(&self, key: &RecordKey) -> bool {
         let cname = cname_key(&key.name, &key.line);
         self.desired.contains_key(key) || self.desired.contains_key(&cname)
     }
 
-    /// The existing record sets that answer for `key`: the set itself, or a CNAME on its line.
+    /// Looks up what the provider has for `key`: the record set with that key, and any CNAME with the same name and ISP
+    /// line.
     fn standing(&self, key: &RecordKey) -> impl Iterator<Item = &RecordSet> {
         let keys = [key.clone(), cname_key(&key.name, &key.line)].into_iter();
         keys.filter_map(|key| self.zone.observed.sets.get(&key))
@@ -245,8 +246,9 @@ impl Fitting<'_> {
         self.refuse(key.clone(), reason);
     }
 
-    /// Reports an error for the line `default` if the service's settings or a paused record leave that line without an
-    /// answer. If the cause is that no site can serve the line, [`crate::why_unserved`] reports it instead.
+    /// Reports that a service has no record on the fallback ISP line `default` because of its configuration: for
+    /// example, `lines` omits `default`, or `update_only` is set and the record is missing or paused. A lack of usable
+    /// sites is reported by [`crate::why_unserved`] instead.
     fn lacks_default(&mut self, service: &Service, key: RecordKey) {
         let lines = service.lines.as_ref();
         let (cause, remedy) = if lines.is_some_and(|it| !it.contains(&key.line)) {

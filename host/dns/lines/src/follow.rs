@@ -76,11 +76,11 @@ pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -
 /// The sites that host the masters of a followed cluster. Site codes are in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterSites {
-    /// The sites with the most masters.
+    /// The sites that host the largest number of the cluster's master nodes. There are several in case of a tie.
     pub sites: BTreeSet<String>,
     /// Since when these sites have had the most masters. Milliseconds since 1970.
     pub since_ms: u64,
-    /// The other sites that had the most masters at some earlier time.
+    /// The sites that once hosted the largest number of the cluster's master nodes, but do not at present.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }

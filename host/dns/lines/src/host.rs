@@ -101,8 +101,9 @@ pub fn names_no_host(check: &Check) -> bool {
 }
 
 impl Service {
-    /// Prepares the service to be stored in place of `before`: sets its check's host to the service's domain name. A
-    /// check is left alone if it names another host, or if the stored check named none.
+    /// Fills in the host name of the service's HTTP or TLS health check with the service's domain, before the service
+    /// is stored. Does nothing if the check names a different host, or if the previously stored version (`before`) had
+    /// a check without a host name.
     #[must_use]
     pub fn with_named_check(mut self, before: Option<&Self>) -> Self {
         let (Ok(name), Some(check)) = (self.domain(), &mut self.check) else {

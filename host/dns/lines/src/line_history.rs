@@ -64,8 +64,9 @@ impl LineHistory {
         self.latencies.is_empty() && self.outages.is_empty()
     }
 
-    /// Records a site's current reachability and latency from an ISP line, and drops entries older than a day. Within
-    /// one ten-minute interval, only the start or end of an outage changes the history.
+    /// Adds a site's current reachability and latency, as seen from an ISP line, to the history. Only the first latency
+    /// of each ten-minute interval is stored, but every start and end of an outage is. Entries older than a day are
+    /// removed.
     pub fn record(&mut self, now_ms: u64, state: Reachability, latency_ms: Option<u32>) {
         let step_ms = Self::step_of(now_ms);
         if let Some(latency_ms) = latency_ms {

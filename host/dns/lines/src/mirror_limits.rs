@@ -20,8 +20,9 @@ pub fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
     (full.features != caps.features).then_some(full)
 }
 
-/// The record sets of services that lose their ISP line or weights because this provider does not support them. `full`
-/// was composed as if the provider had both features, and `composed` with its real ones.
+/// Returns the services' record sets that this provider cannot store as intended, because it lacks support for ISP
+/// lines or weights. `full` holds the record sets computed for a provider with both features, and `composed` those
+/// computed for this provider.
 pub fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
     let refused: BTreeSet<&RecordKey> = composed.refused.iter().map(|it| &it.key).collect();
     let is_lost = |set: &Desired| {
@@ -56,9 +57,9 @@ pub fn warning(set: &Desired, features: &Features) -> Refusal {
     Refusal { key: set.key.clone(), reason: reason.to_owned() }
 }
 
-/// Removes from the desired record sets the ISP lines and weights that the provider does not support. A set on an ISP
-/// line stays if no set on the line `default` can replace it, and is refused later. Returns a warning for each set
-/// whose clients notice the difference.
+/// Simplifies the desired record sets for a provider without ISP lines or weights. Weights are removed. A set on an ISP
+/// line is removed only if a set on the line `default` can answer its clients; otherwise planning reports it as an
+/// error later. Returns a warning for each set whose clients get different answers.
 pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     let on_lines = desired.iter().filter(|set| lacks_line(set, features));
     let needed: BTreeSet<&DomainName> = on_lines.map(|set| &set.key.name).collect();
@@ -86,8 +87,9 @@ pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     warnings
 }
 
-/// Whether a record set of the line `default` can answer the clients of a set on another line. A CNAME answers for all
-/// types, and address records can replace a CNAME, because its clients ask for addresses.
+/// Whether a record of type `default`, on the default ISP line, can substitute for a record of type `on_line` on
+/// another line. It can if the types are equal, if `default` is CNAME, or if an A or AAAA record substitutes for a
+/// CNAME.
 fn stands_in(default: &RecordType, on_line: &RecordType) -> bool {
     let is_address = default.is("A") || default.is("AAAA");
     default == on_line || default.is("CNAME") || (on_line.is("CNAME") && is_address)

@@ -24,12 +24,12 @@ pub struct Owner {
     /// be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The addresses of health-checked sites that are in the DNS record. A site's new address is added only after its
-    /// first check result.
+    /// The addresses of health-checked sites that are published in this ISP line's A or AAAA record. A site's new
+    /// address is published only after its first health check result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<IpAddr>,
-    /// The better-ranked sites that are or were out of service. Until a fail-back, they get the ISP line only if no
-    /// other site is healthy.
+    /// The sites that rank above the ISP line's current sites, but have had an outage and await a fail-back. Until
+    /// then, they get the line only if no other site is healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<SiteCode>,
     /// The better-ranked sites that are healthy again and wait for a manual or scheduled fail-back, the best first.
@@ -55,8 +55,8 @@ impl Owner {
         weights.filter(|it| !it.is_empty())
     }
 
-    /// Which of a site's `addresses` go into the DNS record. Normally these are the addresses that were approved after
-    /// a health check. If the site no longer has any of those, its new addresses are used without waiting for a check.
+    /// Selects which of a site's `addresses` to publish in DNS: those that were already admitted after a health check.
+    /// If there are none, the site's new addresses are published without waiting for a check.
     pub(crate) fn holds(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let those = |is_held: &dyn Fn(&IpAddr) -> bool| {
             let held: Vec<IpAddr> = addresses.iter().copied().filter(is_held).collect();
@@ -100,8 +100,8 @@ impl Owners {
         })
     }
 
-    /// Forgets which addresses were left out for their health, so that each ISP line's DNS record gets all addresses of
-    /// the sites that serve it.
+    /// Clears the lists of addresses that health checks have excluded from DNS or admitted to it. Each ISP line's
+    /// record then gets all addresses of the sites that serve the line.
     pub fn leave_nothing_out(&mut self) {
         for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
             owner.left_out.clear();

@@ -9,7 +9,8 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::addresses;
 
-/// The web ports. A check of these ports reveals nothing new, because a site's clients connect to them anyway.
+/// The HTTP and HTTPS ports. A user who is limited to one zone may point health checks at them, because anyone can
+/// connect to these ports of a public site anyway.
 const WEB_PORTS: [u16; 2] = [80, 443];
 
 /// The existing services, sites and addresses against which a changed service is checked.
@@ -42,8 +43,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("follow", why));
     }
-    // Refuse a new check with credentials even if no current site would receive them, because a site that is added
-    // later would.
+    // A user who is limited to one zone may not add or change a health check that uses credentials. This holds even if
+    // the service has no site to probe yet, because the credentials would be sent to a site that is added later.
     if let Some(check) = &service.check
         && !check.kind.credentials().is_empty()
         && before.is_none_or(|it| it.check != service.check)
@@ -63,8 +64,9 @@ fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
     check.map(|check| &check.kind)
 }
 
-/// Why a user who may only change one zone must not run this check at a site: it would reveal something that is neither
-/// public nor already checked there. `None` if the check is harmless.
+/// Returns the reason why a user who is limited to one zone may not add this health check at a site, or `None` if the
+/// check is allowed. Such a user must not make members run commands or probe private endpoints, unless the same check
+/// already runs there.
 fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<Message> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
     let running: Vec<&CheckKind> =
@@ -111,8 +113,8 @@ mod tests {
             .unwrap()
     }
 
-    /// The field that a user who may only change one zone is not allowed to set, when the stored service `before` is
-    /// changed to `service`.
+    /// Simulates a user who is limited to one zone changing a service from `before` to `service`. Returns the name of
+    /// the field that is refused, or `None` if the change is allowed.
     fn refused(service: &Service, before: Option<&Service>) -> Option<String> {
         let tcp = json!({"type": "tcp", "port": 8080});
         let sites: Vec<Site> = from_value(json!([

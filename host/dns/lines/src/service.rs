@@ -295,14 +295,15 @@ impl Service {
         self.check.is_none() && self.policy.is_none() && renamed() == *other
     }
 
-    /// The database at whose current site the service is served: a cluster (as `namespace/name`), or a site resource
-    /// (another replicated system, whose name has no `/`).
+    /// The name of the database that this service follows: the service's DNS records point to the site where that
+    /// database is active. The name is `namespace/name` for a cluster, and has no `/` for a site resource (another
+    /// replicated system).
     pub fn followed(&self) -> Option<String> {
         self.follow.as_ref().map(ToString::to_string).or_else(|| self.follow_resource.clone())
     }
 
-    /// The database that the service follows or points to: a cluster, or a site resource (another replicated system).
-    /// It is named as in [`Self::followed`].
+    /// The name of the database that the service follows or points to: `namespace/name` for a cluster, or a name
+    /// without `/` for a site resource (another replicated system).
     pub fn cluster(&self) -> Option<String> {
         match &self.target {
             Target::Cluster(it) => Some(format!("{}/{}", it.namespace, it.cluster)),

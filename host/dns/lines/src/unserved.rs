@@ -316,7 +316,8 @@ mod tests {
         }
         let reason = given(json!({}), &[sh()], &["sh"]).unwrap();
         assert!(reason.contains("down at all of its sites: sh"), "{reason}");
-        // The outage is also reported if the ISP line was already served when its only site went down.
+        // Second case: the ISP line is first assigned to the healthy site `sh`, which then goes down. This outage must
+        // be reported too.
         let (service, sites) = (service_of(json!({})), [sh()]);
         let owners = assign(&service, &sites, &Down(&[]), &Owners::default(), 7);
         let reason = why_unserved(&service, &owners, &sites, &Down(&["sh"])).unwrap();

@@ -24,7 +24,8 @@ pub fn detected_by_member(site: &Site) -> impl Iterator<Item = (Family, &[Detect
     site.detections().filter(|(_, methods)| Detection::pushed(methods).is_none())
 }
 
-/// Whether a site stands for one uplink of its member: it names the uplink, or the member has other sites.
+/// Whether a site represents just one of its member's internet connections. That is so if its address detection names
+/// an interface or source address (`via`), or if the same member has other sites.
 pub fn is_uplink(site: &Site, sites: &[&Site]) -> bool {
     let mut methods = site.detections().flat_map(|(_, methods)| methods);
     methods.any(|it| it.via().is_some()) || siblings(site, sites).next().is_some()
@@ -37,7 +38,8 @@ fn siblings<'a>(site: &Site, sites: &[&'a Site]) -> impl Iterator<Item = &'a Sit
     sites.iter().copied().filter(is_sibling)
 }
 
-/// Checks a new or changed site against the stored sites and services.
+/// Validates a new or changed site against the rules for members with several internet connections, which have one site
+/// per connection. For example, each such site must detect its addresses through its own connection.
 pub fn check_uplinks(
     site: &Site,
     sites: &[&Site],
@@ -69,9 +71,9 @@ pub fn check_uplinks(
     services.try_for_each(|service| check_survivor(service, &group, "member"))
 }
 
-/// Refuses survivor mode (DNS failover without a Raft quorum) for a service at a site that stands for one of a member's
-/// uplinks. A member without a quorum acts for one site only, and does not monitor its uplink. `at` is the field that
-/// the error names.
+/// Refuses survivor mode (DNS failover without a Raft quorum) if one of the service's sites represents just one of a
+/// member's internet connections. Without a quorum, a member acts for one site only and does not monitor its
+/// connections. `at` is the field that the error names.
 pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<(), InvalidField> {
     let mut own = sites.iter().filter(|site| service.runs_at(&site.code));
     match own.find(|site| service.survivor.is_some() && is_uplink(site, sites)) {
@@ -89,8 +91,9 @@ pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<()
     }
 }
 
-/// Checks that a site's addresses are detected through its own uplink, and that a failure of that uplink would be
-/// noticed.
+/// Validates a site that represents one of a member's internet connections. Each address detection that queries the
+/// internet must name the connection in `via`. An outage of the connection must also be noticeable, through a health
+/// check or through those detections.
 fn check_evidence(site: &Site) -> Result<(), InvalidField> {
     let mut proven = 0;
     for (family, methods) in site.detections() {

@@ -12,7 +12,8 @@ use portolan_dns::{
 };
 use portolan_types::{Message, message};
 
-/// The label that replaces a wildcard's `*` in the target of a generated CNAME.
+/// A record at `a.b.example.com` stops `*.example.com` from matching `b.example.com`. Portolan repairs that with a
+/// CNAME at `b.example.com`, whose target is this label in place of the `*`.
 const COVERED: &str = "portolan-wildcard";
 fn why() -> Message {
     message!(
@@ -20,7 +21,8 @@ fn why() -> Message {
         "a record below this name would take it from the wildcard"
     )
 }
-/// The TTL of the generated CNAMEs, in seconds. It matters only when such a name gets records of its own.
+/// The TTL, in seconds, of the CNAMEs that Portolan generates to point a name at a wildcard service. These CNAMEs do
+/// not change on failover, so the TTL matters only when real records replace one.
 const TTL: i64 = 60;
 
 /// The wildcards that could answer for a name, the nearest first.
@@ -30,7 +32,8 @@ pub fn wildcards_above(name: &DomainName, zone: &ZoneName) -> impl Iterator<Item
     above.filter_map(|it| DomainName::parse(&format!("*.{it}")).ok())
 }
 
-/// The CNAMEs that keep names covered by wildcard services. `records` and `services` are the names of the zone's fixed
+/// Generates CNAMEs for names that a wildcard service stops matching because a record exists below them (empty
+/// non-terminals). Each CNAME leads back to the wildcard. `records` and `services` are the names of the zone's static
 /// records and services.
 pub fn wildcard_cnames(
     zone: &ZoneName,
@@ -71,8 +74,8 @@ pub fn wildcard_cnames(
     cnames.into_iter().filter_map(cname).collect()
 }
 
-/// Drops the generated wildcard CNAMEs at names that have unmanaged records, because the wildcard never answered for
-/// those names.
+/// Portolan generates CNAMEs that point names without records at a wildcard service. This function drops such a CNAME
+/// if the name has unmanaged records at the provider, because a wildcard does not apply to a name with records.
 pub fn spare_unmanaged_names(
     desired: &mut Vec<Desired>,
     observed: &Observation,

@@ -63,7 +63,7 @@ impl AttributeValue {
         }
     }
 
-    /// Whether a record with this value has the attribute.
+    /// Whether this value counts as set: `true`, a non-empty text or a non-empty list.
     pub fn is_set(&self) -> bool {
         match self {
             Self::Boolean(is_on) => *is_on,

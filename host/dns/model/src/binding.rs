@@ -74,7 +74,8 @@ pub enum ConnectError {
     },
 }
 
-/// Returns the HTTP exchanges recorded so far, without secrets; `None` if the recording is incomplete.
+/// A callback that returns the recorded HTTP requests and responses between a plugin and its DNS provider, without
+/// secrets. It returns `None` if the recording is incomplete.
 pub type Recorder = Box<dyn FnOnce() -> Option<serde_json::Value> + Send>;
 
 /// Connects provider bindings: through the installed plugins, or through in-memory providers in tests.

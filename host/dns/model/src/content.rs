@@ -61,8 +61,8 @@ pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue>
     };
     let mut content = canonical_in(name, &written)?;
     if written.contains('\\') {
-        // Canonicalize again: a name that was written with octets or needless escapes is plain text after the first
-        // pass, and must then pass as a host name.
+        // Canonicalize a second time. The first pass decodes escapes such as `\097` in a name, and only the decoded
+        // name can be validated as a host name.
         content = canonical_in(name, &content)?;
     }
     if content == "." && matches!(name, "CNAME" | "NS" | "PTR" | "DNAME" | "ALIAS") {

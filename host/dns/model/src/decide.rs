@@ -102,8 +102,8 @@ pub fn decide(input: PlanInput<'_>) -> Plan {
         }
     }
     decision.withhold_until_settled(|decision| {
-        // First finish deciding which record sets stay. Only then is it known whether each line's set still has the set
-        // on the line `default` that the provider may require.
+        // Some providers accept a record set on an ISP line only if the name also has one on the line `default`. Check
+        // that rule last, after the other rules have decided which sets remain.
         decision.withhold_until_settled(|decision| {
             decision.withhold_what_clashes();
             decision.withhold_deletes_beside_refusals();
@@ -300,8 +300,8 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// Warns about each record set that can be created only after a conflicting set (such as a CNAME) is deleted,
-    /// because the name has no record in between. There is no gap if the provider does both atomically.
+    /// Adds a warning for each create that requires a conflicting record set (such as a CNAME) to be deleted first.
+    /// Between the two steps, the name has no record. Providers that do both steps atomically need no warning.
     fn warn_of_gaps(&mut self) {
         if self.input.caps.features.atomic_cname {
             return;

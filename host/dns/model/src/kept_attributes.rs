@@ -54,7 +54,8 @@ impl KeptAttributes {
         self.0.iter().all(|it| it.attributes.is_empty())
     }
 
-    /// The [shared](Attributes::shared) attributes of the records with this key and these values.
+    /// The provider-specific attributes (such as a proxy flag or comment) that all remembered records with this key and
+    /// one of these values have in common.
     pub fn of(&self, key: &RecordKey, values: &[RecordValue]) -> Attributes {
         Attributes::shared(
             self.0
@@ -64,16 +65,16 @@ impl KeptAttributes {
         )
     }
 
-    /// The attributes common to all address records that the name has or has had. Former records count too, so that a
-    /// failover does not change the result.
+    /// The provider-specific attributes (such as a proxy flag) that all remembered A and AAAA records of one DNS name
+    /// have in common. Deleted records count too, so that a failover does not change the result.
     pub fn of_addresses(&self) -> Attributes {
         let addresses = self.0.iter().filter(|it| matches!(it.key.rtype.as_str(), "A" | "AAAA"));
         Attributes::shared(addresses.map(|it| &it.attributes))
     }
 
-    /// Remembers the attributes of the records that the provider has at the name. An attribute that was changed at the
-    /// provider also changes in the remembered, deleted records that had the same value. So a proxy that is switched
-    /// off during a failover stays off after the fail-back.
+    /// Saves the attributes (such as a proxy flag) of the records that currently exist at the provider. If someone has
+    /// changed an attribute there, the change is also applied to the saved copies of deleted records that had the same
+    /// value. So a proxy that is switched off during a failover stays off after the fail-back.
     pub fn learn(&mut self, standing: &[&RecordSet], owned: &Ownership) {
         let (known, mut gone): (Vec<_>, Vec<_>) =
             self.0.drain(..).partition(|it| it.is_in(standing));
@@ -101,8 +102,9 @@ impl KeptAttributes {
         self.0.splice(..0, gone.split_off(gone.len().saturating_sub(MAX_GONE)));
     }
 
-    /// Gives each value of a desired record set the attributes of its earlier record, or of the record that it
-    /// replaces, unless the provider has them already. Remembers the result.
+    /// Preserves record attributes (such as a proxy flag or comment) across a failover. Each desired value inherits the
+    /// attributes that it had when it last existed, or those of the record that it replaces, unless the provider
+    /// already has them. The result is saved for later failovers.
     pub fn carry(
         &mut self,
         desired: &mut Desired,
@@ -147,8 +149,8 @@ impl KeptAttributes {
     }
 }
 
-/// Applies the change from `before` to `after` to each remembered record attribute that still has its value from
-/// `before`.
+/// Repeats on `attributes` an edit that was made to another record, whose attributes went from `before` to `after`. An
+/// attribute is changed only if its value equals that in `before`.
 fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
     for name in before.0.keys().chain(after.0.keys()) {
         if attributes.0.get(name) == before.0.get(name) {

@@ -55,7 +55,8 @@ impl LineMap {
         Ok(Self { own: own.into(), nested: nested.into() })
     }
 
-    /// Adds to a provider's list of lines the corresponding Portolan codes, such as `CT-gd`.
+    /// For each provider line in `lines` that has a Portolan code (such as `CT-gd`), appends a second entry with that
+    /// code and the same label.
     pub fn add_lines(&self, lines: &mut Vec<Line>) {
         let nested = lines.iter().filter_map(|line| {
             Some(Line { code: self.alias(&line.code)?.clone(), label: line.label.clone() })
@@ -75,8 +76,9 @@ impl LineMap {
         sets.extend(aliases);
     }
 
-    /// Rewrites the line codes in `desired` and `kept` to the provider's own codes. Removes from `sets` the copies that
-    /// were added under Portolan's line codes.
+    /// Translates Portolan's ISP line codes to the provider's codes, in the desired record sets and in the keys of the
+    /// sets to leave unchanged (`kept`). Also removes the duplicate entries that `add_aliases` put into the existing
+    /// record sets (`sets`).
     pub fn translate(
         &self,
         desired: &mut Vec<Desired>,
@@ -159,8 +161,8 @@ impl LineMap {
     }
 }
 
-/// Whether the name already has records on a provider line with exactly the key's line code. An account may have a
-/// custom line called `CT-gd`, and such a code must not be translated.
+/// Whether the provider already has records at the key's name under the key's untranslated line code. If so, the code
+/// is the account's own custom line (which may be called `CT-gd`, for example) and must not be translated.
 fn has_the_very_code(sets: &BTreeMap<RecordKey, RecordSet>, key: &RecordKey) -> bool {
     at_name(sets, &key.name).any(|(other, _)| other.line == key.line)
 }
@@ -197,8 +199,9 @@ mod tests {
         }
     }
 
-    /// Runs a translation of line codes. Takes the lines of the desired record sets, of those to leave unchanged, and
-    /// of the existing ones. Returns the lines of the first two groups afterwards, and of the sets that were refused.
+    /// Translates Portolan's line codes to a test provider's codes. The inputs are space-separated line codes of the
+    /// desired, the untouched and the existing record sets. The outputs are the line codes of the desired, the
+    /// untouched and the refused sets.
     fn translated([wanted, kept, read]: [&str; 3]) -> [String; 3] {
         let map = map(json!({"CT-gd": "gd", "country-JP": "jp", "country-CU": "country-CU"}));
         let all = |lines: &str| lines.split_whitespace().map(desired).collect::<Vec<_>>();

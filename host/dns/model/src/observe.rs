@@ -14,7 +14,8 @@ use crate::{DnsProvider, DomainName, ProviderError, RecordKey, RecordSet, Zone, 
 pub struct Observation {
     /// The record sets by key.
     pub sets: BTreeMap<RecordKey, RecordSet>,
-    /// How many other record sets the zone has, whose keys Portolan would never write.
+    /// The number of record sets in the zone that are only counted, not listed, because Portolan cannot manage sets
+    /// with their name, type or line.
     pub foreign: usize,
     /// The keys of the record sets that the provider lists in the zone although their names are outside of it.
     pub strays: Vec<RecordKey>,

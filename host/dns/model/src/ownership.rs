@@ -5,8 +5,8 @@
 
 use crate::{Action, ActionKind, Outcome, Owned, Ownership, Plan, ProviderError, RecordSet};
 
-/// Updates the list of Portolan's own record sets with the results of planning a zone that need no provider call:
-/// removes the sets that are no longer its own, and stores the data of the sets that were found correct.
+/// Applies a plan's bookkeeping to `owned`, the list of record sets that Portolan manages. Removes the sets that
+/// Portolan has stopped managing, and saves the current data of the sets that are already correct at the provider.
 pub fn settle(owned: &mut Ownership, plan: &Plan) {
     for key in &plan.forgotten {
         owned.remove(key);
@@ -31,7 +31,8 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     };
     match action.kind {
         ActionKind::Create => entry = entry.in_doubt(),
-        // A record set that is updated already exists, and is either Portolan's own or being adopted.
+        // If no last known data is stored for the record set, store its existing data. That marks the set as Portolan's
+        // own, which is safe because only owned or adopted sets are updated.
         ActionKind::Update => {
             entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }

@@ -2,9 +2,9 @@
 
 use crate::{Desired, Features, Observation};
 
-/// Drops the paused values that a provider cannot hold, and the sets that have only such values; clients get the same
-/// answers either way. A fully paused set stays if the provider already has it exactly so, as may happen after an
-/// adoption.
+/// Removes disabled records from the desired state if the provider cannot store them; DNS answers are the same either
+/// way. A record set with only disabled records is removed entirely, unless an identical set exists at the provider, as
+/// it may after an adoption.
 pub fn leave_out_paused(desired: &mut Vec<Desired>, features: &Features, observed: &Observation) {
     desired.retain_mut(|set| {
         if set.serves() {

@@ -84,7 +84,7 @@ static CONTINENT_OF: [[Option<u8>; 26]; 26] = {
     table
 };
 
-/// The two capital letters of each country.
+/// Iterates over the two-letter upper-case codes of all known countries, such as `JP`.
 pub(crate) fn countries() -> impl Iterator<Item = &'static str> {
     COUNTRIES.iter().flat_map(|list| list.split(' '))
 }

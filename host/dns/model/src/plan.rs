@@ -28,7 +28,8 @@ pub struct Desired {
     /// The attributes that an operator has set for all records of the set. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// The attributes that records get back when they are created again.
+    /// The provider-specific attributes (such as a proxy flag or comment) that each value inherits from earlier
+    /// records, so that they survive a failover and fail-back.
     #[serde(skip)]
     pub carried: ValueAttributes,
     /// Why a service wants the record set, such as the reason of a failover. `None` for a record that an operator has
@@ -97,7 +98,8 @@ impl Desired {
 pub struct Owned {
     /// The data that was last written; none until a create is known to have arrived.
     pub last: Option<RecordData>,
-    /// Contents that an unfinished change may have left in the zone.
+    /// The record values (such as IP addresses) involved in a write or delete whose outcome is not confirmed yet. They
+    /// may or may not exist at the provider.
     pub pending: BTreeSet<String>,
     /// When the set was last written or about to be written, in milliseconds since 1970.
     pub at_ms: u64,
@@ -121,7 +123,8 @@ impl Owned {
         last != observed && (self.pending.is_empty() || !observed.contents().is_subset(&ours))
     }
 
-    /// Whether the zone shows the last write, and no other change is under way.
+    /// Whether the record set read from the provider (`observed`) equals what Portolan last wrote, and no further write
+    /// is pending.
     pub fn shows(&self, observed: &RecordData) -> bool {
         self.pending.is_empty() && self.last.as_ref() == Some(observed)
     }
@@ -153,8 +156,8 @@ pub struct PlanInput<'a> {
     pub caps: &'a Caps,
     /// The desired record sets.
     pub desired: &'a [Desired],
-    /// The form in which the provider will store each desired set that it can hold and that does not already exist as
-    /// desired.
+    /// The desired record sets as the provider would store them, after its normalization. Sets that are unsupported or
+    /// already correct at the provider have no entry.
     pub normalized: &'a Normalized,
     /// The existing record sets.
     pub observed: &'a Observation,
@@ -220,7 +223,8 @@ impl Action {
         self.reason == Self::waiting()
     }
 
-    /// The reason of an action that waits until the zone shows the last change.
+    /// The message for a record change that is postponed because the previous write may not be visible at the provider
+    /// yet.
     pub fn waiting() -> Message {
         message!("record-waiting-last", "waiting: the last change may not show yet")
     }
@@ -252,8 +256,8 @@ pub struct Plan {
     pub warnings: Vec<Refusal>,
     /// How many record sets of the zone are neither desired nor written or adopted by Portolan.
     pub unmanaged: usize,
-    /// Portolan's own record sets that were found correct at the provider, with the data to store as their last known
-    /// state.
+    /// The managed record sets that are already correct at the provider. Each maps to its current TTL and values, which
+    /// are saved as its last known state.
     pub confirmed: BTreeMap<RecordKey, RecordData>,
     /// The record sets to remove from the list of Portolan's own, because they are no longer its own or no longer
     /// exist.

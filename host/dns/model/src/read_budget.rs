@@ -24,7 +24,8 @@ impl ReadBudget {
         Self { limit: REMOTE, spent: 0 }
     }
 
-    /// The budget for a list from this provider, which depends on whether it is external.
+    /// The memory limit for reading a listing from this DNS provider. The limit depends on whether the provider is a
+    /// service outside the Raft group.
     pub(crate) fn of(provider: &dyn DnsProvider) -> Self {
         let limit = if provider.is_remote() { REMOTE } else { LOCAL };
         Self { limit, spent: 0 }

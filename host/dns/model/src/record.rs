@@ -194,7 +194,8 @@ impl Details {
     }
 }
 
-/// How a provider serves a record set.
+/// Provider-specific properties of a record set: whether it is proxied, the TTL that resolvers really see, and whether
+/// it is read-only.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Facts {
     /// Whether clients get addresses of the provider, which forwards their connections.

@@ -14,7 +14,8 @@ use crate::{
 /// Which text attributes (comments, tags) a retry of a refused set leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Omission {
-    /// Leaves out the comments and tags that an operator has set. They stay in the desired state, so nothing is lost.
+    /// Writes the record set to the provider without the comments and tags that an operator has set. They stay in
+    /// Portolan's desired state, so nothing is lost.
     Requested,
     /// Leaves out all comments and tags, including those that the record set inherits from earlier records.
     All,
@@ -30,8 +31,8 @@ impl Omission {
         attributes.0.retain(|name, value| value.is_switch() || !is_omitted(name));
     }
 
-    /// The record set without the comments and tags that this variant leaves out; `None` if it has none of them.
-    /// `requested` are the attributes that an operator has set.
+    /// Returns a copy of the record set without comments and tags, or `None` if there is nothing to remove. `All`
+    /// removes all of them, and `Requested` only those named in `requested`, which an operator has set.
     pub fn of_set(self, set: &RecordSet, requested: Option<&Attributes>) -> Option<RecordSet> {
         let mut plain = set.clone();
         plain.details.as_mut()?.attributes.values_mut().for_each(|it| self.apply(it, requested));
@@ -57,8 +58,9 @@ impl Action {
     }
 }
 
-/// Removes the text attributes from each set that the provider refuses only because of them, and updates its entry in
-/// `normalized`. Returns the provider's reasons. A set stays refused if the provider cannot be asked again.
+/// Asks the provider whether it accepts each rejected record set without its comments and tags. If so, removes them
+/// from the set and updates `normalized`. Returns the original rejection reasons of these sets. If the second query
+/// fails, the set stays rejected.
 pub async fn leave_out_refused_texts(
     provider: &dyn DnsProvider,
     zone: &ZoneName,

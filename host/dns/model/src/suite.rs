@@ -232,8 +232,8 @@ impl<'a> Suite<'a> {
         }
         let good = self.normal_a(STEP, "suite-good", "192.0.2.1").await?;
         let bad = self.a("suite-bad", &["not an address"])?;
-        // A provider may also send a bad value on and let its server refuse it, as long as it reports this
-        // for that change alone.
+        // Send one invalid and one valid change in a batch. The plugin may leave validation to the vendor's server, but
+        // only the invalid change may fail.
         let changes = [change(None, Some(&bad)), change(None, Some(&good))];
         let results = self.apply(STEP, &changes).await?;
         let [bad_result, good_result] = results.as_slice() else {

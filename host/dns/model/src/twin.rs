@@ -31,7 +31,8 @@ pub enum ApplyFault {
     CutAfter(usize),
     /// This many changes are made, then the call hangs until it is dropped.
     HangAfter(usize),
-    /// Someone else writes this set just before the call.
+    /// Simulates a concurrent writer: the given record set is stored in the zone just before the provider applies
+    /// Portolan's changes.
     Overtake(Box<RecordSet>),
 }
 
@@ -248,7 +249,8 @@ impl Twin {
         self.tick();
     }
 
-    /// Notifies all listeners that providers have changed.
+    /// Makes this in-memory test provider signal a change, which wakes the tasks that watch for changes of DNS
+    /// providers.
     pub fn tick(&self) {
         self.changes.send_modify(|tick| *tick += 1);
     }
@@ -278,7 +280,8 @@ impl State {
         self.sets.insert(set.key.clone(), set);
     }
 
-    /// Makes one change or says why not.
+    /// Applies one record set change to the in-memory zone. Returns the outcome, or the error that a test has
+    /// configured for that record set.
     fn make(&mut self, change: &Change) -> Result<Outcome, ProviderError> {
         if let Some(error) = self.bad.get(&change.key) {
             self.refused += 1;

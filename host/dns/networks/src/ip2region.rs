@@ -70,8 +70,9 @@ fn split(row: &str) -> Result<(AddressRange, &str), String> {
 fn line_of(place: &str) -> Option<LineCode> {
     let fields: Vec<&str> = place.trim_end_matches(['|', ' ']).split('|').map(str::trim).collect();
     let (country, last) = (*fields.first()?, *fields.last()?);
-    // The last field is a country code, except in the oldest edition, which names countries in Chinese and ends with
-    // the ISP: `BT` there is not Bhutan.
+    // The last field of an ip2region row is a country code, except in the oldest edition of the data, where it is the
+    // ISP's name. There, `BT` means the ISP and must not be read as Bhutan. That edition is recognized by its Chinese
+    // country names.
     let is_oldest = !country.is_ascii() && fields.get(1) == Some(&"0");
     let code = Some(last).filter(|_| fields.len() > 4 && !is_oldest);
     let is_china = |name: &&str| name.starts_with("中国") || *name == "China";

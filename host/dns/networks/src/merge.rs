@@ -20,9 +20,11 @@ pub struct RankedNetworks<'a> {
     pub networks: &'a PackedNetworks,
 }
 
-/// A network that contains the current address of the merge's sweep.
+/// Geolocation data sets are merged by scanning IP addresses in ascending order. This is a network whose range the scan
+/// has entered and not left yet.
 struct Open {
-    /// The network's precedence, lowest first: its data set's priority, its size, and its data set's index.
+    /// Decides between overlapping networks: the lowest tuple wins. Holds the priority of the network's data set, the
+    /// network's size, and the data set's index.
     rank: (u32, u128, usize),
     last: u128,
     line: u32,
@@ -57,13 +59,15 @@ pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     (LineTable::new(v4, v6, lines), overruled)
 }
 
-/// The state of a sweep over all addresses in order, which stops wherever a network begins or the winning network ends.
+/// The state of the scan that merges geolocation data sets. It walks the IP address space in ascending order, and gives
+/// each range the ISP line of the best-ranked network that contains it.
 struct Sweep<'a> {
     sources: &'a [RankedNetworks<'a>],
     lines: &'a [LineCode],
     /// For each geolocation data set, the indexes that its ISP lines have in the merged table.
     numbers: Vec<Vec<u32>>,
-    /// The networks that contain the current address, the winner first.
+    /// The networks that contain the IP address that the scan has reached, sorted by rank. The first one determines the
+    /// address's ISP line.
     open: Vec<Open>,
     overruled: Vec<usize>,
 }

@@ -27,8 +27,8 @@ const FORMATS: [LineFormat; 4] =
 pub const MAX_NETWORKS: usize = 4_000_000;
 /// The most ISP lines in one geolocation data set.
 pub(crate) const MAX_LINES: usize = 1_000;
-/// The most networks of one geolocation data set that may overlap at one address. That exceeds the 129 prefixes that an
-/// IPv6 address has.
+/// The most networks of one geolocation data set that may overlap at one address. Distinct CIDR prefixes never reach
+/// this limit: at most 129 (`/0` to `/128`) contain any one address.
 const MAX_DEPTH: usize = 200;
 
 /// The IP networks of one geolocation data set, sorted and compact.

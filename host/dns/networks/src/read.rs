@@ -177,7 +177,8 @@ fn table_format(text: &str) -> Option<(LineFormat, char)> {
     })
 }
 
-/// Restores a table that a spreadsheet has saved to its published form: `|` as the separator, and no quotation marks.
+/// Converts geolocation data that was saved from a spreadsheet back to the `|`-separated format that the parser
+/// expects: replaces `separator` with `|`, and removes quotation marks.
 fn with_bars(text: String, separator: char) -> String {
     // Edit in place, because the text may be large. The replaced characters are ASCII, so it stays valid UTF-8.
     let mut bytes = text.into_bytes();

@@ -42,7 +42,8 @@ fn table(networks: &PackedNetworks) -> LineTable {
     merge(&[RankedNetworks { priority, networks }]).0
 }
 
-/// The lines of these addresses; `-` for none.
+/// Looks up the ISP line of each space-separated IP address in `clients`. Returns the line codes separated by spaces,
+/// with `-` for an address that has no line.
 fn lines_at(networks: &PackedNetworks, clients: &str) -> String {
     let table = table(networks);
     let line = |client: &str| table.locate(client.parse().unwrap()).0;

@@ -34,8 +34,8 @@ impl AddressSet {
             || !answered.is_empty() && (self.is_proxied || may_be_a_part && is_a_part())
     }
 
-    /// Returns a copy of this set that is marked as proxied, or as answered only in part, if the provider's set
-    /// `stored` is.
+    /// Copies this address set, and takes two flags from the provider's version of it (`stored`): whether the set is
+    /// proxied, and whether name servers answer with only a subset of its addresses.
     pub(crate) fn served_like(&self, stored: Option<&Self>) -> Self {
         Self {
             is_picked: self.is_picked || stored.is_some_and(|it| it.is_picked),
@@ -153,7 +153,8 @@ pub struct Expected {
 }
 
 impl Expected {
-    /// Remembers which record sets the provider had `before` and has lost since, so that their lines are still queried.
+    /// Remembers the ISP lines whose record sets have been deleted at the provider since `before`. These lines are
+    /// still queried, to detect name servers that keep serving the deleted records.
     pub fn remember_deleted(&mut self, before: &Self) {
         if let (Some(now), Some(before)) = (&mut self.at_provider, &before.at_provider) {
             now.deleted = &(&before.lines() | &before.deleted) - &now.lines();

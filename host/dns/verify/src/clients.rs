@@ -31,7 +31,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client whose subnet the name server is known to map to the client's line.
+    /// Creates a simulated DNS client for a subnet whose ISP line at the name server is known, not guessed.
     pub fn certain(subnet: IpNet) -> Self {
         Self { subnet: Some(subnet), is_certain: true }
     }
@@ -57,8 +57,8 @@ pub fn imported_lines(settings: &Map<String, Value>) -> BTreeSet<LineCode> {
     codes.filter_map(|code| LineCode::parse(code.as_str()?).ok()).collect()
 }
 
-/// Adds sample client subnets for each line from the imported line data. If the provider's name servers use that data
-/// too, they must map the subnets to the same lines. At other vendors, the subnets are used only for lines that have no
+/// Takes sample client subnets for test queries from the imported geolocation data. If the provider is configured with
+/// that same data, each subnet's ISP line is treated as certain. Otherwise the subnets only fill in for lines without a
 /// built-in sample.
 pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &LineTable) {
     if setup.is_local || !found.views.is_empty() {
@@ -98,9 +98,9 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
     }
 }
 
-/// Finds a sample client subnet for an ISP line that has no networks of its own. It borrows that of a narrower line
-/// (such as `CT-gd` for `CT`) whose clients get this line's records, because no line in between has record sets
-/// (`with_sets`).
+/// Finds a sample client subnet for an ISP line by borrowing one from a sub-line, such as `CT-gd` for `CT`. A sub-line
+/// qualifies only if its clients fall back to the records of `line`. `with_sets` tells which lines have records of
+/// their own.
 pub(crate) fn within(
     clients: &BTreeMap<LineCode, Client>,
     line: &LineCode,

@@ -311,7 +311,8 @@ impl<'a> Comparison<'a> {
         line.lineage().find_map(|line| own(&line))
     }
 
-    /// The desired CNAME that the clients of a line should get, unless a nearer line has addresses for them.
+    /// Returns the CNAME that clients on this ISP line should get. Walks from the line up through its parent lines, and
+    /// stops at the first one with a CNAME or address records. Returns `None` if that line has no CNAME.
     fn alias(&self, family: Family, line: &LineCode) -> Option<&'a Alias> {
         let desired = &self.expected.desired;
         let nearest = line.lineage().find(|line| {
@@ -321,8 +322,8 @@ impl<'a> Comparison<'a> {
         desired.alias(&nearest?)
     }
 
-    /// Whether a line's clients may not get the CNAME of an enclosing line, because a more specific line has address
-    /// records, even if only of the other family.
+    /// Whether address records of either family exist on `line`, or on a parent line below the line of the CNAME
+    /// `alias`. Name servers prefer the most specific ISP line, so clients on `line` might then not get the CNAME.
     fn hides(&self, line: &LineCode, alias: &Alias) -> bool {
         let has = |line: &LineCode, family| self.expected.desired.get(family, line).is_some();
         let mut nearer = line.lineage().take_while(|line| *line != alias.line);
@@ -343,8 +344,8 @@ impl<'a> Comparison<'a> {
         verdict
     }
 
-    /// Builds the explanation of a name's wrong or unverified DNS answers: which clients get which answer, for the
-    /// first few ISP lines, and the cause of the first discrepancy.
+    /// Builds the message that explains why a name failed DNS verification. It lists the unexpected answers for the
+    /// first few ISP lines, followed by the cause of the first one.
     fn reason(&self, verdict: Verdict) -> Message {
         let mut notes = self.notes.iter().filter(|note| note.verdict == verdict);
         let Some(first) = notes.next() else {

@@ -61,8 +61,8 @@ impl<'a> Resolvers<'a> {
         if !servers.is_empty() {
             return Ok(servers);
         }
-        // Look up the parent zone first: if the resolver knows no parent either, it is cut off from the internet, and
-        // the zone is not at fault.
+        // Look up the parent zone first, as a test of the resolver. If even that lookup fails, the resolver probably
+        // has no internet access, so do not report the zone as broken.
         let (parent, its_servers) = self.parent_of(zone).await.map_err(unknown)?;
         let is_a_zone = response
             .authorities

@@ -25,7 +25,7 @@ pub struct Finding {
     pub name: DomainName,
     /// The services at this name.
     pub services: Vec<ServiceName>,
-    /// Whether the name gets wrong answers or is not verified.
+    /// The kind of problem: either name servers give wrong answers for the name, or its answers could not be verified.
     pub verdict: Verdict,
     /// Which clients get which DNS answer, why, and what to do.
     pub reason: Message,

@@ -18,8 +18,8 @@ use crate::zone::{misdated, signs_misdated};
 
 const CLIENTS: &str = "verify/clients";
 const ASK: &str = "verify/ask";
-/// The topic of the request that asks a member whether its DNSSEC signatures for a zone are invalid at the asking
-/// member's time.
+/// The topic of a request between members that detects clock skew. It asks whether the receiver's DNSSEC signatures for
+/// a zone are expired or not yet valid according to the sender's clock.
 const MISDATED: &str = "verify/misdated";
 /// The time allowed for a request to another member, on top of the DNS timeout. Enough for the round trip to another
 /// city.

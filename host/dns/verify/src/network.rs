@@ -51,8 +51,8 @@ impl Network {
             return found;
         }
         found.views = setup.views.iter().cloned().collect();
-        // Query a zone of the embedded DNS server without per-line client subnets here: a name server outside the group
-        // may be a secondary, which has only the line `default`.
+        // Send no per-line client subnets to these external name servers if the embedded DNS server hosts the zone.
+        // They may be secondaries, which get only the records of the line `default` and so answer all clients alike.
         let clients = match setup.is_local || !found.views.is_empty() {
             true => BTreeMap::new(),
             false => clients::of(setup),

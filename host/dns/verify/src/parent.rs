@@ -98,8 +98,9 @@ mod tests {
 
     use super::*;
 
-    /// A fake resolver and the name servers of `cn` and `hk`, of which `dead` has no address. Its responses follow RFC
-    /// 1034 §4.3.2, and are not recorded from real servers.
+    /// Answers a query as a fake resolver and as the fake name servers of the zones `cn` and `hk`. Both zones list the
+    /// name server `dead.cn`, which has no address. The responses follow RFC 1034 §4.3.2, and are not recorded from
+    /// real servers.
     fn respond(query: DnsMessage) -> DnsMessage {
         let (name, rtype) = (query.queries[0].name.clone(), query.queries[0].query_type);
         let ns = |host| RData::NS(NS(Name::from_ascii(host).unwrap()));

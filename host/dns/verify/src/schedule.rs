@@ -17,7 +17,8 @@ const BATCH: usize = 20;
 const LISTED: usize = 20;
 /// The shortest time between two checks of a name with wrong answers, whatever the grace period is.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
-/// The longest time between two checks of a name whose wrong answers are reported individually.
+/// The longest time between two checks of a name that gets wrong DNS answers. It applies only to the first `LISTED`
+/// such names, which problem reports show by name.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// Names by the time at which they are due.
@@ -208,7 +209,8 @@ mod tests {
         DomainName::parse(&format!("n{number:03}.example.com")).unwrap()
     }
 
-    /// Verifies all names that fall due in a range of seconds with the given verdict, and returns how many there were.
+    /// Simulates the schedule from second `seconds[0]` to `seconds[1]`. Each name that is due for verification gets
+    /// `verdict` as its result. Returns the number of verifications.
     fn run(schedule: &mut Schedule, start: Instant, seconds: [u64; 2], verdict: Verdict) -> usize {
         let mut verified = 0;
         for second in seconds[0]..=seconds[1] {

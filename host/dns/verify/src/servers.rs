@@ -45,7 +45,8 @@ pub struct ZoneSetup<'a> {
     pub views: Vec<LineCode>,
     /// The plugin's settings. Two of them are read, if they exist: `lines` (networks by line) and `server`.
     pub plugin_settings: &'a Map<String, Value>,
-    /// Whether the plugin is granted access to a DNS server. Only then does its setting `server` name a DNS server.
+    /// Whether the provider's plugin has permission to send DNS messages to a server. If not, the plugin's setting
+    /// `server` must not be taken for the address of a name server.
     pub speaks_dns: bool,
     /// Whether members of this group serve the zone.
     pub is_local: bool,

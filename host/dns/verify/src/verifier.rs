@@ -110,8 +110,8 @@ impl Verifier {
         settle + Duration::from_millis(grace_ms)
     }
 
-    /// Asks all servers for these names. Returns a report for each, and the time before which the caller must not ask
-    /// again with the same urgency.
+    /// Queries all name servers for these names. Returns one report per name, and the earliest time at which the query
+    /// rate limit allows the next call. Urgent and routine calls (`is_urgent`) are limited separately.
     pub async fn verify(
         &self,
         servers: &Servers,
@@ -122,8 +122,9 @@ impl Verifier {
         (reports, self.next_turn(queries, is_urgent))
     }
 
-    /// Queries all name servers for names that a caller is waiting for, several at a time. The rate limit applies only
-    /// to servers from NS records, which may be a vendor's.
+    /// Queries all name servers for these names right away, several at a time, for a caller that is waiting. Queries
+    /// are rate-limited only if a server was found through the zone's NS records, because such a server may belong to a
+    /// DNS vendor.
     pub async fn verify_now(&self, servers: &Servers, names: &[Expected]) -> Vec<NameReport> {
         let is_paced = servers.servers.iter().any(|server| server.is_delegated);
         let size = if is_paced { PACED_NAMES } else { usize::MAX };

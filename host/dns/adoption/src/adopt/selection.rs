@@ -93,9 +93,9 @@ impl Selection {
         }
     }
 
-    /// Computes the writes that adopting the chosen record sets would cause at each provider, and drops the sets that
-    /// would cause one, until no write to a chosen name remains. The loop ends because each pass but the last drops at
-    /// least one set.
+    /// Ensures that the adoption changes no record at any provider. Plans the zone as if the chosen record sets were
+    /// adopted, deselects each set that would be rewritten, and repeats. The loop ends because each pass but the last
+    /// deselects a set.
     pub(super) async fn prove(&mut self, drafts: &mut [ZoneDraft]) -> Result<(), SteeringError> {
         while !self.chosen.is_empty() {
             let before = self.chosen.len();
@@ -127,8 +127,8 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // If the writes planned for the provider change another record set at a name that is being adopted, the
-        // adoption may be the cause. So adopt nothing at that name.
+        // Adopt nothing at a name where the plan changes any other record set. Sets at one name affect each other, so
+        // the adoption could be the cause of that change.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",

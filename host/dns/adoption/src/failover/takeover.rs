@@ -120,8 +120,8 @@ fn check_control(spec: &NameFailoverSpec, draft: &ZoneDraft) -> Result<(), Steer
 }
 
 impl Takeover {
-    /// Derives the effective TTL, whether a provider proxies the name, and the warnings from the record changes planned
-    /// at the providers. Fails if a provider refuses one of the changes.
+    /// Summarizes how the providers will serve a name once `service` manages it: the effective TTL, whether the name is
+    /// proxied, and any warnings. Fails if a provider refuses one of the planned record changes.
     pub(super) fn of(
         service: &Service,
         drafts: &[ZoneDraft],

@@ -8,7 +8,8 @@ use portolan_types::message;
 use super::NameFailoverSpec;
 use crate::Adoption;
 
-/// The plugin of the embedded DNS server, and the name of the provider that is created for it.
+/// The name of the embedded DNS server's plugin. A provider that is created automatically for that server gets the same
+/// name.
 pub(super) const LOCAL: &str = "local";
 
 /// The zone and provider that get the records of a name.
@@ -16,7 +17,8 @@ pub(super) struct Home {
     pub(super) zone: ZoneName,
     /// The provider to use. `None` means the provider that already serves the zone.
     pub(super) provider: Option<BindingName>,
-    /// Whether the provider `local` has to be created first.
+    /// Whether the zone goes to the embedded DNS server, and the provider entry for that server (`local`) does not
+    /// exist yet.
     pub(super) is_new: bool,
 }
 
@@ -61,7 +63,8 @@ impl Adoption {
                 continue;
             }
             match self.zones_of(provider, stored, true).await {
-                // Treat an empty list as unknown, because some providers cannot list their zones.
+                // An account that lists no zones may still have this zone, because some providers cannot list their
+                // zones.
                 Ok(zones) if zones.content.is_empty() => unlisted.push(provider),
                 Ok(zones) => listed.extend(longest(&zones.content).map(|zone| (zone, provider))),
                 Err(error) => failure = failure.or(Some(error)),

@@ -23,8 +23,9 @@ pub(crate) struct Answers<'a> {
 }
 
 impl<'a> Answers<'a> {
-    /// Divides a name's record sets into those that a service can replace and the rest. The service gets both IPv4 and
-    /// IPv6 only if both cover the same lines, and otherwise the family that covers more lines.
+    /// Divides a name's record sets into those that a service can replace and the rest. The service replaces both the A
+    /// and the AAAA records if they exist on the same ISP lines. Otherwise it replaces only the type that exists on
+    /// more lines.
     pub(crate) fn of(sets: &[Set<'a>]) -> Self {
         let [ipv4, ipv6] = Family::ALL.map(|family| usable_lines(sets, family));
         let families = match (ipv4 == ipv6, ipv4.len() >= ipv6.len()) {

@@ -101,7 +101,8 @@ impl Proposer {
         found
     }
 
-    /// Proposes a service for the record sets of one name, even if all its lines have the same addresses.
+    /// Drafts a failover service that could replace the existing record sets of one name. The name need not have
+    /// different addresses on different ISP lines.
     ///
     /// # Errors
     /// If none of the record sets can be expressed as a service, or `choices` is invalid.
@@ -242,8 +243,8 @@ impl Proposer {
         })
     }
 
-    /// Adds a site to the service with the lines and weight in `duty`. Adds an override where the site's own settings
-    /// differ.
+    /// Makes a site serve the ISP lines in `duty`, with the weight given there. If these differ from the site's own
+    /// lines or weight, stores them in the service as an override for that site.
     fn employ(
         &self,
         service: &mut Service,
@@ -260,8 +261,9 @@ impl Proposer {
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
-        // Let the site take over other ISP lines only if it has neither lines nor `fallback` configured. A site with
-        // lines and no `fallback` is meant to serve only those lines.
+        // A site that is configured with neither ISP lines nor `fallback` becomes a fallback for all lines of this
+        // service. Other sites keep their `fallback` setting: a site with lines but no `fallback` is meant to serve
+        // only those lines.
         let is_idle = site.lines.is_empty() && site.fallback.is_none();
         let own = SiteOverride {
             lines: (!lists_them).then(|| site_lines(&duty)),

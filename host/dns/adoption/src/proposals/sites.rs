@@ -32,8 +32,9 @@ impl SitePool {
         known.flatten().copied().collect()
     }
 
-    /// Finds or proposes sites that together have exactly the addresses of a line. Returns each site's index and the
-    /// weight per address. `codes` maps proposed site codes to the operator's codes.
+    /// Finds or proposes sites whose addresses together are exactly the addresses in `line`. Returns each site's index
+    /// and the weight per address. `codes` renames new sites: it maps a generated site code to the code that the
+    /// operator chose.
     pub(crate) fn cover(
         &mut self,
         mut line: Weighted,
@@ -63,8 +64,8 @@ impl SitePool {
         Ok(chosen)
     }
 
-    /// Finds the site with the most addresses among the sites whose addresses are all served on the given ISP line,
-    /// with equal weights.
+    /// Finds the site that accounts for the most addresses in `line`. A site qualifies only if `line` contains all its
+    /// addresses and gives them the same weight.
     fn best_fit(&self, line: &Weighted, families: &[Family]) -> Option<usize> {
         // Skip sites that are given by a host name: their addresses can change at any time, so it is a coincidence if
         // they equal those in the existing records.
@@ -78,9 +79,9 @@ impl SitePool {
         fitting.min().map(|(_, index)| index)
     }
 
-    /// Returns the index of the site that has `address` as its only address of that family (IPv4 or IPv6), and adds a
-    /// site if there is none. `code`, if given, selects the site. A proposed site that lacks this family can get the
-    /// address added.
+    /// Finds or adds a site whose only IPv4 (or only IPv6) address is `address`, and returns its index. If `code` is
+    /// given, only the site with that code is considered. If that site is newly proposed and has no address of this
+    /// family, it gets `address`.
     pub(crate) fn with_address(
         &mut self,
         address: IpAddr,

@@ -41,7 +41,7 @@ pub struct ImportedResource {
     /// The fields that the import sets only when it creates the provider, site or service, so that a repeated import
     /// keeps an operator's changes.
     pub initial: Map<String, Value>,
-    /// The note to print if a site still has no address.
+    /// For a site: the warning that the import command prints if the site ends up without an IP address.
     pub without_address: Option<String>,
 }
 
@@ -195,8 +195,8 @@ impl Conversion {
         let mut service =
             json!({"zone": zone, "record": listed.given.record, "target": {"sites": sites}});
         if adopt {
-            // Set `adopt` even if the service exists, so that a repeated import also sets it on the services that an
-            // earlier import created.
+            // Set the service's `adopt` flag (take over existing DNS records) on every import, not only on creation. A
+            // repeated import can then turn it on for services that an earlier import created.
             service["adopt"] = true.into();
         }
         self.resources.push(ImportedResource {

@@ -124,8 +124,8 @@ fn read(
     Ok(service)
 }
 
-/// Creates a service for an entry from CocoaSyncer. The DNS records exist already, so the service takes them over. Like
-/// CocoaSyncer, it only updates records.
+/// Creates a service for an entry from CocoaSyncer. The service adopts the DNS records that already exist. Like
+/// CocoaSyncer, it changes their values but creates no new records.
 fn new(listed: &ListedService<'_>) -> Result<Service, SteeringError> {
     let body: Value = json!({
         "name": listed.name,

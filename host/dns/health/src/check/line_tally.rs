@@ -39,9 +39,11 @@ pub enum LineVote {
 /// Whether the probing member could reach other sites before a probe began, which shows whether its own uplink works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Elsewhere {
-    /// The last probe of at least one other site succeeded. The newest such probe began at this time.
+    /// This member's latest probe succeeded for at least one site other than the failing target. Holds the start time
+    /// of the newest such probe.
     Reached(Instant),
-    /// The last probe of every other site failed, or there are no other sites.
+    /// This member reaches no site besides the failing target: its latest probes of all other sites failed, or there
+    /// are no other sites.
     Unreached,
 }
 
@@ -69,13 +71,14 @@ impl LineTally {
         self.reported_ms.filter(|_| self.vote == Some(LineVote::Up))
     }
 
-    /// Whether the next call of [`record`](Self::record) must be told if this member can reach other sites.
+    /// Whether the next call of `record` needs its `elsewhere` argument, which says if this member reaches any site
+    /// besides the target. While probes fail, that distinguishes a target that is down from a broken local network.
     pub fn needs_elsewhere(&self) -> bool {
         self.failing_since.is_some() && self.vote != Some(LineVote::Down)
     }
 
-    /// Records a probe after which the target is in `state`. `ended` is when the probe ended, or exceeded its expected
-    /// duration if that came first.
+    /// Updates this member's vote and the target's latency with one probe result. `state` is the target's state after
+    /// the probe. `ended` is when the probe finished or became overdue, whichever came first.
     pub fn record(
         &mut self,
         result: &Result<Probed, ProbeFailure>,

@@ -66,8 +66,8 @@ pub enum LineBasis {
     Observers,
     /// The voting members decide the site's health, because the members that probe from inside the ISP line disagree.
     Disputed,
-    /// The voting members decide the site's health, because the members that probe from inside the ISP line reach
-    /// neither this site nor another.
+    /// The members that probe from inside the ISP line reach no site at all, so their own network may be broken. The
+    /// Raft voters' probes decide the site's health instead.
     Isolated,
 }
 
@@ -131,10 +131,10 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this health verdict may stay in force for a while after the members that probe from inside the ISP line
-    /// stop reaching a decision, so that a lost answer, a restart or a new leader does not move the line between sites
-    /// and back. An "up" verdict may not stay if one of these members sees a failure, or the Raft voters have seen one
-    /// since `recent_ms`.
+    /// Whether this verdict on a site may be kept for a while when the probes from inside the ISP line give no
+    /// decision. That keeps a lost answer, a restart or a new leader from causing a needless failover. An "up" verdict
+    /// is not kept if a probe from inside the line fails, or if the Raft voters have judged the site down since
+    /// `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,

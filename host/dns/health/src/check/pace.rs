@@ -54,8 +54,9 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Whether the interval, timeout and failure count all have their defaults. Only then does a service wait extra
-    /// time before it fails over from a server whose probes merely time out.
+    /// Whether the check's interval, timeout and failure count are all at their defaults. With the defaults, a service
+    /// waits extra time before it fails over from a server whose probes only time out. Custom timings are applied
+    /// exactly, with no extra wait.
     pub fn is_patient(&self) -> bool {
         let timing = |it: &Self| {
             (

@@ -89,8 +89,8 @@ impl Prober {
     /// Why this member's configuration does not let it run a check.
     pub fn obstacle(&self, address: IpAddr, check: &Check) -> Option<Message> {
         match &check.kind {
-            // `private_networks` does not apply to a command: this member's operator has enabled it, whatever it
-            // connects to.
+            // The setting `checks.private_networks` does not restrict command checks. A command may connect to any
+            // address, because this member's operator has explicitly enabled that command.
             CheckKind::Command { name } => {
                 (!self.0.commands.contains_key(name)).then(|| not_enabled(name))
             }

@@ -25,7 +25,7 @@ pub struct Silence {
 }
 
 impl Silence {
-    /// The longest time that a service waits for a silent target before it fails over.
+    /// The upper limit on how long a failover is delayed when a target's probes only time out.
     pub const LONGEST: Duration = Duration::from_secs(30);
 
     /// How many seconds a service waits for a silent target, if its clients cache an answer for `ttl` seconds.
@@ -65,8 +65,8 @@ impl Silence {
         self.since.is_some() && !self.is_proven
     }
 
-    /// For how many seconds the target has not answered; `None` if it has clearly failed, so that services fail over
-    /// without waiting.
+    /// How many seconds the target's probes have been timing out. Returns `None` if the failure is definite. Services
+    /// delay a failover only for timeouts, not for a definite failure.
     pub fn seconds(&self) -> Option<u32> {
         (!self.is_proven).then_some(self.lasted.as_secs() as u32)
     }

@@ -106,8 +106,8 @@ impl Tally {
         self.due_in_doubt_ms(pace, random, self.state == TargetState::Up)
     }
 
-    /// When the next probe is due, as in [`due_ms`](Self::due_ms). The interval after a failure is shortened only if
-    /// the caller sets `is_in_doubt`.
+    /// When the next probe is due: one interval, with jitter, after the last result. If `is_in_doubt` is set and the
+    /// last probe failed, the wait is cut to two fifths, to confirm the failure sooner.
     pub fn due_in_doubt_ms(&self, pace: &Pace, random: u64, is_in_doubt: bool) -> u64 {
         let Some(heard_ms) = self.heard_ms else {
             return self.since_ms;
@@ -269,7 +269,7 @@ mod tests {
         prop_oneof![Just(Success), Just(Failure), Just(Inability)]
     }
 
-    /// The successes and failures in `all` up to and including index `at`, the latest first.
+    /// The probe outcomes from index `at` back to the start of `all`, without the probes that could not be run.
     fn evidence(all: &[ProbeOutcome], at: usize) -> impl Iterator<Item = ProbeOutcome> {
         let seen = all[..=at].iter().rev().copied();
         seen.filter(|finding| *finding != Inability)

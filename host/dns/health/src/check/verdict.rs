@@ -122,9 +122,9 @@ pub struct Verdict {
     pub since_ms: u64,
     /// When the target went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
-    /// Set if the target's current or last outage consisted only of timeouts, and was short. Services wait different
-    /// times before they fail over from such a target; this is the longest of those waits that has run out, in seconds.
-    /// Stored from feature level 4.
+    /// How many seconds the target's current or last outage is known to have lasted. Set only for a short outage in
+    /// which probes merely timed out. Each service tolerates such an outage for its own delay, and the value is rounded
+    /// down to one of those delays. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }
@@ -173,8 +173,9 @@ impl Verdict {
         Some(self.since_ms.saturating_add(wait))
     }
 
-    /// The times within an hour of `at_ms` at which the target went down, plus `at_ms` itself. The hour extends in both
-    /// directions, because a time stored by a leader with a different clock may be later than `at_ms`.
+    /// Returns the list of recent times at which the target went down, with `at_ms` added, for flap damping. Drops
+    /// times that are an hour or more away from `at_ms` in either direction, because an earlier leader's clock may have
+    /// been ahead.
     fn flaps_with(&self, at_ms: u64) -> Vec<u64> {
         let recent = |flap: &u64| flap.abs_diff(at_ms) < HOUR_MS;
         let counted = self.flaps.len().saturating_sub(self.silent_s.is_some().into());
@@ -199,7 +200,8 @@ mod tests {
         Verdict { up, ..Verdict::presumed_up(0) }
     }
 
-    /// Whether the target is up afterwards.
+    /// Applies the members' votes (`states`) to a target that starts as `up`, and returns whether the target is then
+    /// judged up.
     fn judged(up: bool, states: &[Option<TargetState>]) -> bool {
         let votes = Votes::count(states.iter().copied());
         let new = verdict(up).judge(NOW, &votes);

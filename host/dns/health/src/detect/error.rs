@@ -26,7 +26,8 @@ pub struct FailedMethod {
 /// Why a method found no address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum Failure {
-    /// The method could not be used, or its result was rejected. The message says why.
+    /// The address detection method gave no usable address: it could not run, or its result was rejected. The message
+    /// says why.
     #[error("{0}")]
     Nothing(Message),
     /// The web pages or name servers that were asked for this host's address gave different addresses.

@@ -151,7 +151,8 @@ fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, Message
     }
 }
 
-/// The /64 of an IPv6 address. IPv4 addresses count as one network.
+/// The /64 prefix of an IPv6 address. Returns `None` for every IPv4 address, so that all IPv4 addresses compare as the
+/// same network.
 fn network(address: &IpAddr) -> Option<u128> {
     match address {
         IpAddr::V4(_) => None,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 /// How many host names are cached: far more than the sites of one member use.
 const REMEMBERED: usize = 1_024;
-/// A host name lookup gets its usual time limit divided by this number if a cached answer is there to fall back on.
+/// The divisor that shortens the timeout of a host name lookup when a cached answer is available as a fallback.
 const SHORT_WAIT: u32 = 4;
 
 /// Looks names up, and remembers the answers.

@@ -92,7 +92,8 @@ impl Uplink {
     }
 }
 
-/// Counts the consecutive detections through an uplink that were all answered, or all unanswered.
+/// Counts how many attempts in a row to detect the public IP address through an uplink had the same outcome: answered
+/// or unanswered.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct UplinkTally {
     is_silent: bool,
@@ -100,8 +101,8 @@ pub struct UplinkTally {
 }
 
 impl UplinkTally {
-    /// Counts one address detection through the uplink. `down_ms` and the result say since when the uplink has been
-    /// down, or are `None` while it is up.
+    /// Counts one attempt to detect the public IP address through the uplink. Returns the time since which the uplink
+    /// has been down, or `None` if it is up. `down_ms` is the previous such value.
     pub fn record(&mut self, is_silent: bool, down_ms: Option<u64>, now_ms: u64) -> Option<u64> {
         let before = if is_silent == self.is_silent { self.in_a_row } else { 0 };
         *self = Self { is_silent, in_a_row: before.saturating_add(1) };

@@ -25,7 +25,7 @@ pub struct Certificate {
     pub(super) authority: String,
     /// How many unexpired intermediate certificates the server sent with its own.
     pub(super) intermediates: usize,
-    /// The seconds since the certificate's validity began, and until it ends.
+    /// The seconds since the certificate became valid.
     pub(super) age_s: i64,
     pub(super) left_s: i64,
 }

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Certificate, Page, Visit};
 
 const DAY_S: i64 = 86_400;
-/// How long before its expiry the certificate of a spare is reported.
+/// A standby server's TLS certificate is reported when it expires within this many seconds.
 const NOTICE_S: i64 = 14 * DAY_S;
 /// Two pages count as different in size if one is larger by more than this factor, and by more than this many bytes.
 const OTHER_SIZE: (usize, usize) = (4, 256);
@@ -22,7 +22,8 @@ pub struct Difference {
     /// Describes the difference with both servers' values. The text is a sentence without its subject, which is the
     /// spare server.
     pub text: Message,
-    /// Whether clients would fail at the spare. Such a difference cannot be accepted.
+    /// Whether this difference would make clients fail after a failover to the standby server. An operator cannot
+    /// dismiss such a difference as harmless.
     pub is_worse: bool,
 }
 
@@ -65,8 +66,8 @@ impl Visit {
                     ),
                 ));
             }
-            // The active server gave no page to compare with, but may only be slow. Report the spare if it shows an
-            // error or a default page.
+            // The active server did not answer in time, so the standby server's page cannot be compared with the active
+            // one. Still report the standby server if it returns a 5xx status or a placeholder page.
             (Ok(ours), Err(_)) if ours.status >= 500 || ours.is_placeholder => {
                 let (status, title) = (ours.status, &ours.title);
                 found.push(Difference::other("page", [host, title], message!("visit-without-reference", "answers with the status {status} and the title `{title}`, and the active server does not answer in time")));

@@ -22,8 +22,8 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// The sites that served the ISP line before a site evacuation and get it back because the evacuation has ended. If
-    /// set, they count as currently serving the line, in place of the sites in `before`.
+    /// The sites that get the ISP line back because a site evacuation has ended. If set, the choice treats them as the
+    /// line's current sites, instead of the sites that served during the evacuation.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All families that the service has records in.
@@ -125,7 +125,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.view.addresses_on(self.line, self.service, site, self.family)
     }
 
-    /// The sites that could serve the ISP line if they were up.
+    /// All sites that are eligible for the ISP line and have an address of this family, with their ranks. Health is
+    /// ignored.
     fn able(&self) -> impl Iterator<Item = (Rank<'a>, &'a Site)> {
         let sites = self.sites.iter();
         sites
@@ -198,9 +199,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// If the ISP line is not served yet: the best tier among the sites that are configured for it but still have no
-    /// address. The tier says whether a site is configured for the line itself or for a wider one. Sites of a worse
-    /// tier must not take the line meanwhile.
+    /// The rank tier of the best site that is configured for this ISP line but has no address yet. The line is reserved
+    /// for that site: sites of a worse tier must not take it. `None` if there is no such site, or the line is already
+    /// served.
     fn awaited(&self) -> Option<Tier> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
@@ -252,8 +253,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         last_resort.is_some_and(|code| self.owns(code)) && !self.needs_last_resort()
     }
 
-    /// The sites that are or were out of service, and get the ISP line back only with a manual or scheduled fail-back.
-    /// This excludes a new site, and a site that an operator has moved to the front of the line's site order.
+    /// The sites that have had an outage and must wait for a manual or scheduled fail-back before they get the ISP line
+    /// back. A site that is new, or that an operator has just ranked first for the line, does not have to wait.
     fn held(&self) -> BTreeSet<SiteCode> {
         if self.service.fail_back.is_open(self.now_ms) {
             return BTreeSet::new();

@@ -37,22 +37,22 @@ pub struct Offer {
     pub candidates: Vec<OfferedSite>,
     /// The sites that serve the ISP line now, with their weights.
     pub owners: Shares,
-    /// The sites that would serve the ISP line without the policy plugin, in the first address family that has a
-    /// healthy site.
+    /// The sites that the built-in ranking picks for the ISP line, ignoring the policy plugin. If IPv4 and IPv6 both
+    /// have healthy sites, this is the pick for the first of these families.
     pub built_in: Shares,
-    /// Whether the policy plugin cannot move the ISP line to other sites now, because it did so less than `hold_ms` ago
-    /// or a site is evacuated.
+    /// Whether the ISP line is locked to its current sites. It is locked for `hold_ms` after the policy plugin has
+    /// moved it, and during a site evacuation.
     pub is_pinned: bool,
-    /// The sites that would serve the ISP line without the policy plugin, for each address family that has a healthy
-    /// site.
+    /// The sites that the built-in ranking picks for the ISP line, ignoring the policy plugin, for IPv4 and IPv6
+    /// separately. A family without a healthy site has no entry.
     pub(super) by_family: BTreeMap<Family, Shares>,
 }
 
 impl Offer {
     /// Merges in the sites that a policy plugin may choose from for the same ISP line in another address family.
     pub(super) fn join(mut self, other: Self) -> Self {
-        // If different sites serve the ISP line for IPv4 and IPv6, show the policy plugin the sites that differ from
-        // the built-in ranking's choice. The plugin then sees its earlier move even if that affected only one family.
+        // The policy plugin is shown one list of current sites for both IPv4 and IPv6. Prefer the list that differs
+        // from the built-in ranking's pick, so that the plugin sees its own earlier move even if only one family moved.
         if self.owners == self.built_in && other.owners != other.built_in {
             self.owners = other.owners;
         }

@@ -47,7 +47,8 @@ impl Given {
         }
     }
 
-    /// Composes the records with CNAMEs. Returns the result, its desired record sets as text, and the warnings.
+    /// Computes the test service's DNS records, including CNAMEs for sites that are given by host name. Returns the
+    /// full result, the desired record sets as text, and the warnings.
     fn decide(self) -> (Composed, Vec<String>, String) {
         let code = |code| SiteCode::parse(code).unwrap();
         let at = |(site, address): (&'static str, &str)| {

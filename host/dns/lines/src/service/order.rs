@@ -36,8 +36,8 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Opt
 /// Why a site may serve an ISP line. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    /// The site is configured for the ISP line itself (0), or for the wider line this many levels above it. A primary
-    /// site counts as configured for all lines.
+    /// The site is configured to serve this ISP line. The number is the distance of the match: 0 if the site lists the
+    /// line itself, 1 if it lists the parent line (`CT` for `CT-gd`), and so on. A primary site matches all lines.
     Lists(usize),
     /// The site takes over the lines of other sites: it has a `fallback`, or is a spare.
     TakesOver,
@@ -160,11 +160,11 @@ impl Service {
     }
 }
 
-/// Finds the narrowest of a site's configured ISP lines (`listed`) that contains `line`. Returns its distance from
-/// `line` as a tier, and its priority.
+/// Finds the most specific of a site's configured ISP lines (`listed`) that equals or contains `line`. Returns how many
+/// levels above `line` the match is, as a `Tier`, and the priority configured for it.
 ///
-/// A site that lists `default` thereby also lists all province, country and continent lines. It does not list other
-/// lines such as `CT`, and takes those over only if it has a `fallback` priority.
+/// The line `default` matches province, country and continent lines, but not carrier lines such as `CT` (China
+/// Telecom). A site that lists only `default` serves a carrier line only if it has a `fallback` priority.
 fn nearest(line: &LineCode, listed: &[SiteLine]) -> Option<(Tier, u32)> {
     let mut levels = line.lineage().enumerate();
     levels.find_map(|(level, above)| {

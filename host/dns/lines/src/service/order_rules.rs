@@ -102,7 +102,8 @@ impl Service {
             "spread" => self.spread,
             _ => self.choice_fields().any(|it| it == field),
         };
-        // `follow_resource` conflicts with the same fields as `follow`.
+        // A service field that cannot be combined with `follow` cannot be combined with `follow_resource` either, so
+        // derive those conflicts from the entries for `follow`.
         let of_resource =
             conflicts().into_iter().filter(|it| it.0 == "follow" && it.1 != "follow_resource");
         let mut conflicts =

@@ -67,7 +67,8 @@ impl Given {
         self
     }
 
-    /// Marks a set as one that Portolan was about to create.
+    /// Simulates an unconfirmed create: Portolan has noted the record set's values as pending, but does not know
+    /// whether the provider applied the write.
     fn intended(mut self, set: RecordSet) -> Self {
         let pending = set.data.values.into_iter().map(|value| value.content).collect();
         self.owned.insert(set.key, Owned { pending, ..Owned::default() });
@@ -144,7 +145,8 @@ fn an_exchange_with_a_cname_warns_of_its_gap_and_deletes_nothing_early() {
     assert_eq!(given.decide().warnings, []);
     assert_eq!(given.decide().changes().count(), 2);
 
-    // A create has just failed, so the next attempt waits. The delete of the addresses waits with it.
+    // Simulate a failed attempt to create the CNAME. Until the retry is due, the address records that the CNAME
+    // replaces must not be deleted.
     let mut given = given.intended(set("www CNAME", &new));
     (given.now_ms, given.caps.settle) = (1, std::time::Duration::from_secs(1));
     assert_eq!(given.decide().changes().count(), 0);

@@ -23,7 +23,8 @@ fn standing(key: &str, records: Value) -> RecordSet {
     set(key, &Vec::from_iter(details.attributes.keys().map(String::as_str))).with(details)
 }
 
-/// Learns the attributes of the existing `sets`, and returns the attributes that the desired contents inherit.
+/// Simulates one sync: saves the attributes (such as a proxy flag) of the existing `sets` in `kept`, then returns the
+/// attributes that desired records with the values `contents` would inherit.
 fn round(kept: &mut KeptAttributes, sets: &[&RecordSet], key: &str, contents: &[&str]) -> Value {
     let mut desired = desired(key, contents);
     kept.learn(sets, &Ownership::new());

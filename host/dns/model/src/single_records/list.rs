@@ -90,7 +90,8 @@ pub(super) async fn list(
     Err(broken(message!("record-more-than-pages", "has more than {MAX_PAGES} pages")))
 }
 
-/// The worst-case memory of a record: when it is alone under its key, and including the set that is built from it.
+/// Estimates the most memory, in bytes, that one listed record can take. The worst case is a record that forms a record
+/// set by itself, so the overhead of a whole set is included.
 fn size(record: &Record) -> usize {
     let listed = slot::<(RecordKey, Vec<Record>)>()
         + allocation(size_of::<Record>())

@@ -50,8 +50,9 @@ pub struct Record {
     /// The record's value. In a listed record, the content may have any spelling. In a written one, it is in canonical
     /// form or plain text.
     pub value: RecordValue,
-    /// The record's attributes, and how the provider serves it (such as through a proxy). The attribute map has a
-    /// single entry, whose key does not matter.
+    /// The record's attributes, and how the provider serves it (such as through a proxy). The type is shared with
+    /// record sets, which keep attributes per value. For a single record, that map has one entry, and its key is
+    /// ignored.
     pub details: Option<Box<Details>>,
 }
 

@@ -1,4 +1,5 @@
-//! The requests that turn the records of one key into a desired set (pure).
+//! Computes the create, update and delete requests that turn existing DNS records into a desired record set, for
+//! providers whose API handles one record at a time. Does no I/O.
 
 use super::service::{Record, RecordRequest};
 use crate::{Attributes, RecordSet, RecordValue};
@@ -20,7 +21,7 @@ pub(super) fn steps(records: &[Record], desired: Option<&RecordSet>) -> Vec<Reco
     };
     let (mut steps, mut missing) = (Vec::new(), Vec::new());
     let mut spare: Vec<&Record> = records.iter().collect();
-    // Of two records with the same content, the one that is served stays.
+    // Sort enabled records first, so that if two records have the same content, the enabled one is matched and kept.
     spare.sort_by_key(|record| !record.value.enabled);
     for value in &desired.data.values {
         let place = spare.iter().position(|it| it.value.content == value.content);

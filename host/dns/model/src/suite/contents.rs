@@ -58,7 +58,8 @@ fn texts() -> Vec<String> {
 const STEP: &str = "holds contents as they are";
 
 impl Suite<'_> {
-    /// Writes and reads a content, if the provider supports its type.
+    /// Creates a record with this type and value, and checks that the provider returns the same value. Passes without a
+    /// test if the provider does not support the type.
     async fn holds(&self, (rtype, content): (&str, &str)) -> Checked {
         // Test an ALIAS at the zone's apex, where it is needed: the apex has other records, so a CNAME cannot be used
         // there.

@@ -67,7 +67,8 @@ impl Suite<'_> {
         is_in_place && name.trim_start_matches(['*', '.', '_']).starts_with("suite-")
     }
 
-    /// The keys of the existing record sets at the names where the suite writes, those of the line `default` last.
+    /// Lists the keys of the existing record sets at the test suite's names. Sets on the line `default` come last,
+    /// because some providers allow deleting them only after the sets on other lines.
     async fn own_keys(&self, step: &'static str) -> Result<Vec<RecordKey>, Broken> {
         let is_own = |key: &RecordKey| {
             let is_apex_type = key.rtype.is("TXT") || key.rtype.is("ALIAS");

@@ -42,8 +42,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
     /// serve the line.
     pub(super) fn by_evacuation(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let to = self.successor()?;
-        // The site named to take over from an evacuated site first gets the ISP line without waiting for a fail-back or
-        // until it is stable. If it fails later, it waits like any other site.
+        // When an evacuation begins, its destination site gets the ISP line at once, even if that site has only just
+        // recovered. If the destination fails later, it has to wait for stability and a fail-back like any other site.
         let (worst, shared) = match self.former() {
             Some(former) => (Fitness::Healthy, &former.sites),
             None => (Fitness::Returning, &self.standing()?.sites),
@@ -77,14 +77,15 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Owner { sites, since_ms, why, ..Owner::default() }
     }
 
-    /// The sites that served the ISP line before the current site evacuation, if the evacuation has moved the line.
+    /// If an ongoing site evacuation has moved this ISP line to other sites, returns the sites that served the line
+    /// before.
     fn former(&self) -> Option<&'a FormerOwner> {
         let former = self.standing()?.before_evacuation.as_deref();
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// The sites that served the ISP line before a site evacuation. They are stored with the line's new sites
-    /// (`owner`), so that they can get the line back when the evacuation ends.
+    /// Returns the pre-evacuation assignment of the ISP line, to be saved in its new assignment `owner`. The saved
+    /// assignment is restored when the site evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -99,8 +100,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         })
     }
 
-    /// The sites that served the ISP line before a site evacuation, if the evacuation has ended and the evacuated site
-    /// is up. That site gets the line back without waiting for a fail-back or until it is stable.
+    /// Returns the ISP line's pre-evacuation assignment once the evacuation has ended and the evacuated site is up. The
+    /// line moves back at once, without the usual wait for stability or a fail-back.
     pub(super) fn restore(&self) -> Option<Owner> {
         let standing = self.standing()?;
         let former = standing.before_evacuation.as_ref()?;
@@ -115,8 +116,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // Keep the policy plugin from moving the ISP line for its `hold_ms`. Its last advice dates from the site
-        // evacuation, and would move the line away from the restored site again.
+        // Count the end of the evacuation as a move, so that the policy plugin cannot move the ISP line for `hold_ms`.
+        // The plugin's latest choice was made during the evacuation, and would take the line from the restored site
+        // again.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

@@ -21,8 +21,8 @@ fn healthy<'c, 'a>(candidates: &'c [Candidate<'a>]) -> impl Iterator<Item = &'c 
 }
 
 impl<S: HealthView> Choice<'_, S> {
-    /// The sites from which the policy plugin may choose for this ISP line and address family. `None` if no site is
-    /// healthy.
+    /// Builds the list of healthy sites from which the policy plugin may choose for this ISP line and address family.
+    /// Returns `None` if no site is healthy.
     pub(in crate::assign) fn offer(&self) -> Option<Offer> {
         let candidates = self.candidates(&self.held());
         healthy(&candidates).next()?;

@@ -73,7 +73,8 @@ async fn cancelled_probe_kills_the_command_and_its_children() {
     let made = std::process::Command::new("mkfifo").arg(&pipe).status();
     assert!(made.unwrap().success());
     let mut news = follow(&pipe);
-    // The sleeping process holds the pipe open, and the shell waits for it.
+    // The command's child process (`sleep`) keeps a named pipe open. The test knows that the child was killed when that
+    // pipe closes.
     let script = "(echo begun; sleep 60) > \"$0\"; true";
     let prober = enabling(script, pipe.to_str().unwrap());
     let probe = tokio::spawn(async move {
