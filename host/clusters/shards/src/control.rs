@@ -6,14 +6,14 @@
 //! * `confirmations` and `votes` check a silent node in parallel with its probe, to shorten the outage. `pings` asks
 //!   the node's peers.
 //! * `forecast` uses `decide` to predict what the rounds would do if a site were lost.
-//! * `exit_watchers` detect between rounds that a master's process has exited, and send its early fence. `holds`
-//!   remembers the restraints that a probe of the node does not show. `sentinel_watch` finds out whether Sentinels are
-//!   in charge of failovers.
+//! * `exit_watchers` detect between rounds that a master's process has exited, and block the writes of a replaced
+//!   master that hangs. `holds` remembers the blocks on replication and writes that a probe of the node does not show.
+//!   `sentinel_watch` finds out whether Sentinels are in charge of failovers.
 //! * `migrate`, `rebalance` and `removed` run in parallel with the rounds.
 //! * In a cluster that is only watched, `tracking` follows the topology, and `what_if` reports what Portolan would have
 //!   done.
-//! * `rehearsals` run on every voter, whether it leads or not. `last_member` lifts precautions when the whole group
-//!   stops.
+//! * `rehearsals` run on every voter, whether it leads or not. `last_member` unblocks replication, where that is
+//!   safe, when the whole group stops.
 
 mod confirmations;
 mod decide;
@@ -131,7 +131,8 @@ impl Controller {
             tokio::select! {
                 () = term.cancelled() => {}
                 () = clusters.changed() => {}
-                // A task has ended, but its cluster may still exist or may have been created again.
+                // A cluster's control task has ended. Look at the clusters again: that cluster may still exist, or may
+                // have been created again.
                 Some(_) = tasks.join_next() => {}
             }
             term.run_until_cancelled(sleep(LOOK_FOR_CLUSTERS)).await;

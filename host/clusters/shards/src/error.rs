@@ -35,7 +35,7 @@ pub enum ShardsError {
         other: ClusterRef,
         /// The error without the other cluster's name.
         plain: Box<Self>,
-        /// The error with the other cluster's name.
+        /// A more detailed form of this error, which includes the name of the other cluster involved.
         named: Box<Self>,
     },
     /// The object to delete still contains others, which must be deleted first.

@@ -94,7 +94,7 @@ pub(crate) struct RelocationStep {
     pub cluster: Cluster,
     /// The events to store with the cluster.
     pub events: Vec<NewEvent>,
-    /// The replicas that take over once the cluster is stored.
+    /// The replicas that this step promotes. They become masters after the changed cluster is written to the store.
     pub successors: Vec<NodeId>,
     /// Why shards cannot move their master, by shard index. Waiting does not resolve a [`ShardsError::Conflict`].
     pub errors: Vec<(usize, ShardsError)>,
@@ -139,7 +139,8 @@ impl RelocationStep {
         site: &str,
         outlook: Option<&ShardOutlook>,
     ) -> Result<(), ShardsError> {
-        // If the master stays, drain nothing: it needs its replicas.
+        // If the shard's master cannot leave the evacuated site, do not drain the replicas there: the master still
+        // needs them.
         let stays = outlook.is_some_and(|it| it.successor.is_none());
         if stays || !shard.nodes().any(|(node, _)| node.is_at(site)) {
             return Ok(());
@@ -155,8 +156,8 @@ impl RelocationStep {
             }
             if node.role == Role::Slave && !node.is_drained {
                 (node.is_drained, node.mark(site).has_drained) = (true, true);
-                // Store `is_kept_from_elections` for all drained nodes in this one write. If it were stored while each
-                // node gets its topology, those writes would conflict.
+                // Record here that the drained node may not elect itself master, so that all such flags are stored in
+                // one write. Separate writes for each node would conflict with each other.
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;
@@ -176,8 +177,8 @@ impl RelocationStep {
         }
     }
 
-    /// Undoes the evacuation of `site` in one shard. A node that does not answer gets here only with `force`: it is
-    /// resumed and stays a replica.
+    /// Undoes the evacuation of `site` in one shard. With `force`, a node that does not answer is put back into service
+    /// too, but stays a replica.
     fn restore(&mut self, shard: ProbedShard<'_>, site: &str) -> Result<(), ShardsError> {
         let mut result = Ok(());
         for (node, seen) in shard.nodes().filter(|(node, _)| node.mark_of(site).is_some()) {
@@ -224,8 +225,8 @@ impl RelocationStep {
     }
 }
 
-/// Whether a replica has missed a probe but the leader has not declared it down. While that is so, even a forced
-/// evacuation of a site, or its undoing, waits.
+/// Whether a replica of the shard has missed a probe but is not yet declared down. Evacuating a site and undoing that
+/// both wait until the replica's state is clear, even when forced.
 fn is_in_doubt(shard: ProbedShard<'_>) -> bool {
     shard
         .replicas()

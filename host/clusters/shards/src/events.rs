@@ -19,7 +19,8 @@ pub enum EventKind {
     NodeUp,
     /// A node with an outdated or different topology was given the stored one.
     TopologyPushed,
-    /// A node has a higher version than the store, refuses the topology, or has forgotten that it sent slots away.
+    /// A node disagrees with Portolan: it has a newer topology version than the stored one, refuses the stored
+    /// topology, or has no record of a slot migration that it carried out.
     Conflict,
     /// A node has writes that its shard does not have.
     NeedsResync,
@@ -132,8 +133,8 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// The event that reports further lost writes, if a former master's log shows more unreplicated writes (`logged`) than
-/// its sequence number suggested. That happens when the node had lost writes and accepted new ones in their place.
+/// Builds a second `writes-lost` event for a former master if the first one counted too few. `suggested` is the earlier
+/// estimate from sequence numbers, and `logged` is the count from comparing logs.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,

@@ -7,7 +7,7 @@ use crate::events::EventKind;
 use crate::migration::{JobState, Migrations};
 use crate::names::ClusterRef;
 
-/// The values of the label `state` for migrations.
+/// The value of the metric label `state` for a migration that is waiting to start.
 const QUEUED: &str = "queued";
 const UNDER_WAY: &str = "under_way";
 const PARKED: &str = "parked";

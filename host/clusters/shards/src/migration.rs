@@ -94,15 +94,15 @@ pub struct Job {
     /// The master that was last asked to send the migration's slots.
     #[serde(default)]
     pub source: Option<NodeId>,
-    /// Whether, before the last attempt, either end remembered an earlier migration of the same slots to this
-    /// target.
+    /// Whether the source or the target already had a record of migrating these slots before the last attempt. If so,
+    /// such a record does not prove that this attempt succeeded.
     #[serde(default)]
     pub was_there: bool,
     /// Whether the migration starts even if no replica in the target shard is replicating from its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// The server process of the migration's target master when the last attempt began. It is kept until the outcome of
-    /// that attempt is known.
+    /// The target master's node id, process id and sequence number at the start of the last attempt, for detecting its
+    /// restart. Kept until that attempt's outcome is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
@@ -245,8 +245,8 @@ impl Migrations {
             .or_else(|| jobs.find(|job| job.is_due(now_ms)))
     }
 
-    /// The jobs to work on in rotation: the slow ones and the current one. A queued job may start beside slow jobs only
-    /// if it involves none of their shards.
+    /// The migrations that the leader should advance: all long-running ones, plus one other. A queued migration may
+    /// start only if it shares no shard with a long-running one.
     pub(crate) fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
         let slow = self.jobs.iter().filter(|job| job.is_slow(now_ms));
         let mut due: Vec<&Job> = slow.collect();

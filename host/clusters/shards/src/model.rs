@@ -124,14 +124,13 @@ pub struct Loss {
 }
 
 impl Loss {
-    /// A loss that no replica can undo.
+    /// Creates the record of a master's data loss, for the case that no replica still has the data.
     pub fn new(count: u64, unit: DataUnit, reason: Message) -> Self {
         Self { count, unit, reason, kept_by: None, is_accepted: false }
     }
 
-    /// Whether an operator has accepted a data loss although a replica still has the lost writes, so that this replica
-    /// may be overwritten. False if no replica has them: that accepted loss dates from before the master's latest
-    /// restart.
+    /// Whether an operator has accepted this data loss although a replica still has the lost writes. That replica may
+    /// then be overwritten. False if no replica has the writes.
     pub(crate) fn is_keeper_given_up(&self) -> bool {
         self.is_accepted && self.kept_by.is_some()
     }
@@ -161,7 +160,7 @@ impl Shard {
         self.nodes.iter().find(|it| Some(&it.id) == replaced).or(Some(master))
     }
 
-    /// How many replicas serve reads and have synced with the current master since its promotion.
+    /// The number of replicas that are in service and have synced with the current master since its promotion.
     fn following(&self) -> u32 {
         let following =
             self.nodes.iter().filter(|it| it.serves_reads() && it.synced_at >= self.forks.newest());
@@ -255,7 +254,8 @@ pub(crate) struct Namespace {
 
 impl Document for Namespace {}
 
-/// A `ClusterRef` is stored under each node's address and id, to name the one cluster that owns them.
+/// Lets a `ClusterRef` be stored as a document. One is stored for each node address and node id, to record which
+/// cluster owns it.
 impl Document for ClusterRef {}
 
 impl Cluster {

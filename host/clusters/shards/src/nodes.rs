@@ -91,8 +91,8 @@ pub(crate) struct Nodes {
     /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
     /// conflict on the cluster's document.
     recording: Arc<tokio::sync::Mutex<()>>,
-    /// A lock that is held during the pause between two checks of whether an exited master is back, so that all such
-    /// masters share one polling rate.
+    /// Limits the total rate at which exited masters are polled for their return. Each polling task holds this lock
+    /// while it sleeps, so the tasks take turns.
     pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -150,7 +150,7 @@ impl Nodes {
         Ok((self.engine(cluster), access))
     }
 
-    /// The address and credentials of a node, which may take the cluster's probe timeout for each answer.
+    /// Returns what is needed to connect to a node: its address, its credentials and the cluster's probe timeout.
     pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
         Ok(NodeAccess {
             is_read_only: cluster.is_watched,

@@ -88,8 +88,9 @@ pub struct ShardsOptions {
     pub probe_interval_ms: u64,
     /// How long a probe waits for an answer, in milliseconds.
     pub probe_timeout_ms: u64,
-    /// After how many probes in a row without an answer a master is replaced, if a majority of the voters
-    /// cannot reach it either. With the defaults of these three options, a master that may only be stalled gets 5 or 10 seconds.
+    /// After how many probes in a row without an answer a master is replaced, if a majority of the voters cannot reach
+    /// it either. With the default probe options, a master that may only be stalled gets at least 5 seconds, or 10 if
+    /// it still accepts connections.
     pub failover_after: u32,
     /// No automatic failover while more than this percentage of a cluster's nodes does not answer: that
     /// points to a network failure. Applies to clusters of more than 10 nodes.

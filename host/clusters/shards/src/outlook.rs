@@ -41,7 +41,7 @@ pub enum ObstacleKind {
     NoCopy,
     /// No replica at another site would become the master.
     NoFailover,
-    /// The shard's master would refuse writes afterwards.
+    /// After the site is lost or evacuated, the shard's master would refuse writes.
     NoWrites,
     /// The site that should get the master has no node that is fit to be promoted.
     Unfit,

@@ -24,8 +24,9 @@ impl Patience {
     pub(crate) const USUAL: Self =
         Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
-    /// How long a master of this cluster may be silent before it is replaced. The times are zero if an operator has set
-    /// `failover_after` or made probes faster. `options` must have the `settings` applied.
+    /// The minimum times for which a master of this cluster must be silent before a failover. There is no minimum if an
+    /// operator has asked for other timing, by setting `failover_after` or faster probes. `options` must have the
+    /// `settings` applied.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
         let usual = ShardsOptions::default();
         let is_chosen = settings.failover_after.is_some()

@@ -6,7 +6,8 @@ use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use crate::model::{Cluster, Node, Shard};
 use crate::placement::DEFAULT_PRIORITY;
 
-/// The fewest bytes that one key takes up in a command in the replication stream.
+/// The size in bytes of the shortest possible key in the replication stream. Dividing a replica's lag by it gives the
+/// most keys that the replica can be missing.
 pub(crate) const KEY_BYTES: u64 = 7;
 
 /// The result of probing a node.
@@ -54,8 +55,8 @@ impl<'a> ProbedShard<'a> {
         self.nodes().find(|(node, _)| node.role == Role::Master)
     }
 
-    /// The sort key for replicas with the same data: the lowest becomes the master. If the operator has no preference,
-    /// that is the replica with the oldest data format, which all others can copy.
+    /// The sort key for choosing among equally current replicas; the lowest is promoted. It compares preferred site,
+    /// home site, priority and then snapshot format. An older format wins, because newer servers can load it.
     pub fn preference(self, node: &Node, probe: &Probe) -> (usize, bool, u32, Option<u32>) {
         let mut preferred = self.cluster.preferred_sites.iter();
         let home = &self.cluster.settings.home_site;
@@ -82,8 +83,8 @@ impl<'a> ProbedShard<'a> {
         replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
     }
 
-    /// Whether a replica is configured with its master's address but is linked to another server. That happens because
-    /// a link outlasts a change of the host name's IP address.
+    /// Whether a replica is replicating from a foreign server, although it is configured with its master's address.
+    /// This happens when the host name has moved to a new IP address and the old connection stays open.
     pub(crate) fn copies_another(self, replica: &Probe) -> bool {
         let master = self.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
         let is_foreign = replica

@@ -31,9 +31,8 @@ pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
 }
 
 impl Cluster {
-    /// A watch-only copy of a cluster restored from a backup, without the handovers and node removals that the old
-    /// Portolan group had begun. The nodes keep that group's settings, so their stored original settings are kept in
-    /// case the cluster is managed again.
+    /// Returns a watch-only copy of a cluster that was restored from a backup, with its pending failovers and node
+    /// removals dropped. The record of the nodes' original settings is kept, in case the cluster is managed again.
     pub(crate) fn left_to_others(&self) -> Self {
         let mut cluster = Self { is_watched: true, leaving: vec![], ..self.clone() };
         for shard in &mut cluster.shards {
@@ -46,8 +45,8 @@ impl Cluster {
     }
 }
 
-/// The state in which the nodes of a restored cluster were first probed. A difference from the store at the first probe
-/// may only mean that the backup is old. A difference that appears later shows another controller at work.
+/// What the nodes reported when they were first probed after Portolan's store was restored from a backup. It is the
+/// baseline for detecting whether something else, such as the old Portolan installation, still manages them.
 #[derive(Default)]
 pub(crate) struct FirstSightings {
     versions: BTreeMap<NodeId, u64>,
@@ -56,11 +55,11 @@ pub(crate) struct FirstSightings {
 }
 
 impl FirstSightings {
-    /// Records the latest probes, and returns whether another controller has given a node a new topology version or has
-    /// removed a replica.
+    /// Returns whether the probe results show that something else manages the cluster: since its first probe, a node
+    /// has got a new topology version or has been removed. Also records each node's first probe.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
-        // Consider only synced nodes. Others may have been reset by this group itself, for a full copy or a removal,
-        // which is no sign of another controller.
+        // Look only at nodes that have the shard's data. Portolan may itself have reset the others, for a full copy or
+        // a removal, so their state does not show that another controller is active.
         let settled = BTreeSet::from_iter(
             cluster
                 .nodes()

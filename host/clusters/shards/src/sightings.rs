@@ -210,8 +210,8 @@ impl Sightings {
         std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
     }
 
-    /// Makes the next [`take`](Self::take) return the unread observations since `since_ms`. For a cluster that has
-    /// none, it returns the latest observation.
+    /// Drops the queued observations of clusters that are older than `since_ms`. A cluster with none left gets its
+    /// latest observation queued again, so that the next [`take`](Self::take) covers every cluster.
     pub fn rewind(&self, since_ms: u64) {
         let SightingsByCluster { latest, unread } = &mut *self.0.lock();
         unread.retain(|_, all| {
@@ -231,7 +231,8 @@ mod tests {
     use super::*;
     use crate::model::samples::cluster;
 
-    /// Whether a probe round confirms a write outage, if the two nodes answer with these roles and process ids.
+    /// Simulates one probe round of a two-node shard whose nodes report these roles and process ids. Returns whether
+    /// the shard is then confirmed as having been unable to take writes.
     fn confirms(lookout: &mut Lookout, cluster: &Cluster, nodes: [(Role, &str); 2]) -> bool {
         let seen = nodes.map(|(role, process)| {
             Ok(Probe {

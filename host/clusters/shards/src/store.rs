@@ -44,7 +44,8 @@ impl ClusterStore {
         self.group.supports(Feature::ClusterSafety)
     }
 
-    /// Whether all members can read the records of node identity and of who controls a cluster (feature level 4).
+    /// Whether all members support feature level 4. That level lets the store record which server process is each node,
+    /// and whether Portolan manages or only watches a cluster.
     pub(crate) fn is_at_level_4(&self) -> bool {
         self.group.supports(Feature::NodeIdentity)
     }

@@ -54,8 +54,8 @@ impl<'a> Survey<'a> {
         leaving.collect()
     }
 
-    /// The shards that get their master back when the evacuation of `site` is undone, or have a node there that cannot
-    /// return to service.
+    /// Predicts the effect of undoing the evacuation of `site`. It lists each shard whose master would move back there,
+    /// and each shard with a node there that cannot return to service.
     pub(crate) fn returning(self, site: &str) -> Vec<ShardOutlook> {
         let returning = self.shards().filter_map(|shard| {
             let mut replicas = shard.replicas().filter(|(_, seen)| failure(seen).is_none());
@@ -83,8 +83,8 @@ impl<'a> Survey<'a> {
         returning.collect()
     }
 
-    /// The successors of the reachable masters at the sites `from`. Each successor is at the first site in `to` that
-    /// has a fit replica.
+    /// Picks a replica to promote for each reachable master that is at one of the sites `from`. The replica comes from
+    /// the first site in `to` that has a suitable one.
     pub(crate) fn joining(self, from: &BTreeSet<String>, to: &[String]) -> Vec<NodeId> {
         let joining = self.shards().filter_map(|shard| {
             shard
@@ -130,8 +130,8 @@ impl<'a> Survey<'a> {
         Obstacle::new(ObstacleKind::NoFailover, reason)
     }
 
-    /// Checks that a replica can take over in a planned move of its master to another site. One that has just lost its
-    /// link counts as fit until the leader marks it as behind, and the move waits for it.
+    /// Checks that a replica is suitable for promotion in a planned failover to its site. A replica that has only just
+    /// disconnected still passes, and the failover waits for it to catch up.
     fn check_fit<'p>(
         self,
         shard: ProbedShard<'_>,

@@ -21,7 +21,8 @@ pub(crate) struct NodeAnswers {
     ids: Vec<NodeId>,
     pub(crate) seen: Vec<ProbeResult>,
     pub(crate) settings: Vec<FailoverSettings>,
-    /// The last successful probe results of the masters that did not answer this time.
+    /// For each master that failed its latest probe, its last known replication position. It is used to estimate the
+    /// writes that a failover would lose.
     pub(crate) readings: Vec<(NodeId, DataReading)>,
 }
 
@@ -50,7 +51,8 @@ impl NodeAnswers {
         self.version == cluster.version && cluster.nodes().map(|(_, node)| &node.id).eq(&self.ids)
     }
 
-    /// Combines these probes with the cluster that they [were made for](Self::are_of).
+    /// Returns a `Survey`: a view of `cluster` together with these probe results. They must [belong to that
+    /// cluster](Self::are_of).
     pub(crate) fn survey<'a>(&'a self, cluster: &'a Cluster) -> Survey<'a> {
         Survey { cluster, seen: &self.seen, settings: &self.settings }
     }

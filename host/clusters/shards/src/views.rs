@@ -79,7 +79,7 @@ pub struct ShardView {
     pub open_slots: SlotSet,
 }
 
-/// Slots in a migration: -1 for none, a number for one slot, text for a range.
+/// The slots that are being migrated. In JSON this is -1 for none, a number for a single slot, or a string for a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
 #[schemars(with = "serde_json::Value", extend("type" = ["integer", "string"]))]
 pub struct MovingSlots(pub Option<SlotRange>);

@@ -17,15 +17,15 @@ use crate::probed::ProbeResult;
 /// The running checks of whether a node is silent, by node. Each task returns true if its node does not answer.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
-/// The number of missed probes after which the leader sends a node's last two probes before failover concurrently.
-/// `None` if it never does, because `failover_after` is below 3 or the options leave a pause between probes.
+/// After how many missed probes the leader speeds up a failover by overlapping the two probes that remain. `None` if
+/// probes never overlap: `failover_after` is below 3, or the options leave a pause between probes.
 fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     let are_back_to_back = options.probe_timeout() >= options.probe_interval().mul_f64(RECHECK);
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)
 }
 
-/// The masters that count as down if they miss their probe in this probe round. Masters without replicas in a sharded
-/// cluster are left out.
+/// The masters that have already missed so many probes that missing this round's will mark them as down. In a sharded
+/// cluster, masters without replicas are left out.
 pub(super) fn masters_in_doubt<'a>(
     cluster: &'a Cluster,
     options: &ShardsOptions,
@@ -40,8 +40,8 @@ pub(super) fn masters_in_doubt<'a>(
 
 /// The extra checks of silent nodes that run in parallel with one round of probes.
 pub(super) struct Confirmations {
-    /// An extra probe for each node that is about to count as down. It starts halfway through the regular probe, on a
-    /// new connection.
+    /// An extra probe, on a new connection, of each node that is about to count as down. It starts after half the probe
+    /// timeout, so that it overlaps the regular probe and failover comes sooner.
     last_probes: Asked,
     /// Connection attempts to each master that is about to count as down, which test whether its address accepts
     /// connections.

@@ -96,7 +96,8 @@ impl RoundInputs<'_> {
             || self.health.has_failed_takeover(&replica.id)
     }
 
-    /// Whether one of the shard's replicas is still executing a command to stop replicating, and so cannot answer.
+    /// Whether a replica of the shard was told to stop replicating and has not confirmed that yet. Kvrocks answers no
+    /// probes while it stops.
     fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
         let pending = &self.observation.holds.pending;
         shard.replicas().any(|(node, _)| pending.contains(&node.id))

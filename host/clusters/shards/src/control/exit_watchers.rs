@@ -34,8 +34,8 @@ const RENEW: Duration = Duration::from_secs(60);
 /// How many times the task that watches for a master's exit connects to a live master that keeps closing the
 /// connection. After that the task ends, and the next probe round starts a new one.
 const CLOSES: u32 = 4;
-/// How often the leader checks whether an exited master is back, and for how long. By the end of that time the master
-/// has been replaced.
+/// The `(interval, duration)` of polling for a master to come back after its process has exited. When the duration is
+/// over, the master has been replaced.
 const RETURN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(5));
 
 /// One task for each master that has replicas, which watches for the exit of the master's process. Dropping this value
@@ -117,8 +117,8 @@ impl ExitWatchers {
                     .remove(&node.id)
                     .filter(|it| it.addr == node.addr && !it.task.is_finished());
                 let watcher = match (node.role, seen) {
-                    // Replace a watcher that was told to block its master's writes. The node answers and is the master
-                    // again, so that command must not be sent any more.
+                    // Start a new watcher task if the leader has ordered the old one to block this node's writes. The
+                    // node is the master again, so that order must be cancelled.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
                         .or_else(|| {
@@ -130,8 +130,8 @@ impl ExitWatchers {
                             ))
                         }),
                     (Role::Master, Err(_)) => watcher,
-                    // Keep the watcher of a replaced master that has not heard of its successor yet: the node may stall
-                    // before it does.
+                    // Keep watching a replaced master that still reports the master role. If it hangs before it learns
+                    // of the failover, the watcher's connection is needed to block its writes.
                     (Role::Slave, Ok(probe))
                         if probe.role == Role::Master && cluster.uses_gossip() =>
                     {
@@ -224,8 +224,8 @@ impl Context {
         }
     }
 
-    /// Waits on an idle connection to the master. Returns true when the master has closed the connection, and false
-    /// after the watcher was told to block the master's writes.
+    /// Keeps an idle connection to the master open. Returns true if the master closes it, which suggests an exit.
+    /// Returns false if the leader instead orders the master's writes to be blocked.
     async fn until_closed(
         &self,
         cluster: &Cluster,
@@ -239,15 +239,16 @@ impl Context {
             let closed = async {
                 match (&connection, self.nodes.reach(cluster, master)) {
                     (Some(connection), _) => connection.closed().await,
-                    // Even a connection without a login closes when the process exits.
+                    // Without an authenticated connection, wait on a plain one: it too closes when the server's process
+                    // exits.
                     (None, Ok((engine, access))) => engine.wait_for_close(&access).await,
                     (None, Err(_)) => pending().await,
                 }
             };
             let renewed = async {
                 sleep(RENEW).await;
-                // Keep the old connection if no new one opens, as with a stalled master, or if the command that blocks
-                // writes was sent on it.
+                // The idle connection is renewed periodically. Keep the old one if the new one cannot be opened, or if
+                // the command that blocks the master's writes was already sent on the old one.
                 let renewed = connect().await.ok().flatten();
                 if order.initialized() { pending().await } else { renewed }
             };

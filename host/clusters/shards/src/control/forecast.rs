@@ -35,7 +35,8 @@ const MAX_ROUNDS: u32 = 12;
 #[derive(Debug, Clone, Copy)]
 pub struct SiteLoss<'a> {
     pub site: &'a str,
-    /// The votes of the remaining voters, all of which find the lost site's nodes down.
+    /// How the Raft voters that survive the site's loss would vote on its nodes. All of them would report those nodes
+    /// as down.
     pub votes: DownVotes,
     /// How long the Raft group has no leader after the loss.
     pub election: Duration,
@@ -133,8 +134,8 @@ impl<'a> Aftermath<'a> {
         self.health.record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
         let evidence = self.cluster.shards.iter().map(|shard| Evidence {
             votes: shard.master().filter(|it| self.health.is_down(&it.id)).map(|_| self.loss.votes),
-            // Treat the lost master's process as exited, so that the simulation skips the checks that only delay a
-            // failover.
+            // For the forecast, pretend that the lost master's process has exited. The failover logic then decides at
+            // once, instead of waiting to see whether the master is only stalled.
             has_ended: self.loss.takes_master_of(shard),
             ..Evidence::default()
         });
@@ -318,15 +319,14 @@ impl<'a> Aftermath<'a> {
         )
     }
 
-    /// The time until a failover in the slowest case, in milliseconds. The site falls silent without closing
-    /// connections, so every probe and vote runs into its timeout. `objection` is how long the replicas keep reporting
-    /// their master as alive.
+    /// The worst-case time from a site's loss to the failover, in milliseconds. It assumes that every probe and vote
+    /// times out. `objection` is how long replicas delay the failover by still reporting their master as alive.
     fn detection_ms(&self, objection: Duration) -> u64 {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
-        // Without health checks, a lost site looks like one silent machine, so the leader waits as long as it does for
-        // a silent master.
+        // Assume that no health check reports the site as down. The leader then applies its usual minimum wait for a
+        // master that does not answer.
         let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);

@@ -57,8 +57,7 @@ struct NodeHealth {
     unlike_master: Streak,
     /// When the node's last resynchronisation completed.
     resynced_at: Option<Instant>,
-    /// The consecutive probes in which the node, as a master, refused writes. `stable` counts those in which it was
-    /// healthy.
+    /// The consecutive probes in which the node, as a master, refused writes.
     refusals: Streak,
     stable: Streak,
     /// The consecutive probes in which the node was the chosen master of a replica set but had not taken the role yet.
@@ -67,16 +66,16 @@ struct NodeHealth {
     failed_at: Option<Instant>,
     /// Whether the node was a replica at its last answer.
     was_replica: bool,
-    /// Whether this leader has seen the node as the master, and has since seen only refused connections. The node then
-    /// cannot have accepted writes in between.
+    /// Whether the node has refused every connection since this leader last saw it as the master. Its process was then
+    /// not running, so it cannot have accepted writes since.
     has_only_ended: bool,
     /// The node's last probe result as the master, and its shard's slots at that time.
     as_master: Option<(DataReading, SlotSet)>,
-    /// A replica's last probe result before its restart. It is kept until the replica has a replication position of its
-    /// own again.
+    /// A replica's last probe result before its restart. It supplies the replication id and offset that the server
+    /// forgot in the restart, until the replica reconnects or is promoted.
     before_restart: Option<DataReading>,
-    /// Whether the replication position in the node's last probe result was copied from before its restart, because the
-    /// server has forgotten it.
+    /// Whether the leader filled in the replication id and offset of the node's last probe result from
+    /// `before_restart`, because the restarted server had forgotten them.
     has_restored_position: bool,
     /// The consecutive probes in which the node, as a replica, was not linked although its master was healthy.
     apart: Streak,
@@ -91,7 +90,8 @@ struct NodeHealth {
     before: Option<u64>,
     /// When the node's sequence number was last seen to change.
     written_at: Option<Instant>,
-    /// The slots of the node's shard at its last answer, and whether they were the same at the previous answer.
+    /// A pair: the slots that the node's shard owned when the node last answered, and whether they were unchanged since
+    /// the answer before.
     slots: (SlotSet, bool),
     /// The last topology version that was sent to the node successfully.
     pushed_version: u64,
@@ -100,8 +100,7 @@ struct NodeHealth {
     resync: Option<(Instant, Option<u64>)>,
 }
 
-/// Whether a node is the master, or a replaced master that may become the master again because its successor has not
-/// taken over.
+/// Whether a node is the master, or is the old master in a failover that is not complete and may still be reverted.
 pub(super) fn leads(cluster: &Cluster, shard: &Shard, node: &Node) -> bool {
     let may_stay =
         cluster.uses_gossip() && shard.is_switching && shard.replaced.as_ref() == Some(&node.id);
@@ -139,12 +138,12 @@ impl ProbeHistory {
         self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
-    /// Records a probe result as trusted: one from a restarted master that was checked, or one that a previous leader
-    /// stored.
+    /// Accepts `reading` as the baseline for a master's data, against which later losses are detected. It comes from a
+    /// restarted master whose data was checked, or from a previous leader.
     pub(super) fn trust(&mut self, id: &NodeId, reading: DataReading) {
         if self.reading(id).is_some() {
-            // Forget running resynchronisations: a full copy from before the master's restart may contain writes that
-            // the master has lost.
+            // Forget the full copies in progress, so that they are started again. A copy that began before the master's
+            // restart may contain writes that the master has lost.
             self.nodes.values_mut().for_each(|node| node.resync = None);
         }
         let health = self.nodes.entry(id.clone()).or_default();
@@ -222,8 +221,8 @@ impl ProbeHistory {
         self.of(id, |node| node.failed_at.is_some_and(|at| self.now < at + FAILURE_COUNTS))
     }
 
-    /// Whether a replica has failed to take over during the master's current outage. Failures in earlier outages are
-    /// ignored, because that replica may have writes that no other has.
+    /// Whether a replica has failed to take over during the master's current outage. A failure in an earlier outage
+    /// does not count: the replica deserves another try, since it may have the most data.
     pub(super) fn has_failed_to_replace(&self, id: &NodeId, master: &NodeId) -> bool {
         let read_at = self.of(master, |node| node.read_at);
         self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= read_at
@@ -275,8 +274,9 @@ impl ProbeHistory {
         self.of(id, |node| node.before)
     }
 
-    /// The sequence number that a replica must reach to count as synced: its master's at the second-to-last probe.
-    /// `None` if the shard's slots have changed since, because the replica could then lack keys of the new slots.
+    /// The sequence number that a replica must reach to count as synced. It is the number that the master `id` reported
+    /// one probe before its latest. `None` if the shard's slots have changed since, because the replica could lack the
+    /// new slots' keys.
     pub(super) fn goal(&self, id: &NodeId) -> Option<u64> {
         self.of(id, |node| node.before.filter(|_| node.slots.1))
     }
@@ -297,13 +297,14 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().pushed_version = version;
     }
 
-    /// How long ago a node's resynchronisation began, and the marker by which the engine recognises its completion. The
-    /// marker is `None` if the attempt failed.
+    /// How long ago the leader told a node to make a full copy, and the value to pass to `has_resynced` to check for
+    /// completion. That value is `None` if the command failed.
     pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
         self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }
 
-    /// Records that a node's resynchronisation has begun, or, without a `mark`, that it failed to begin.
+    /// Records that a node was told to make a full copy. `mark` is the value to pass to `has_resynced` to check for
+    /// completion, or `None` if the command failed.
     pub(super) fn resync_began(&mut self, id: &NodeId, mark: Option<u64>) {
         self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
     }

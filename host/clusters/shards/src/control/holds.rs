@@ -13,9 +13,8 @@ use crate::model::{Cluster, Node};
 use crate::nodes::{DesiredTopology, Nodes};
 use crate::probed::ProbeResult;
 
-/// The restrictions on replication and writes that this leader has imposed. They must be remembered, because a probe
-/// does not show that a node is barred from reconnecting to its master while it is still connected, or once it is a
-/// master.
+/// The blocks on replication and writes that this leader has put on nodes. They are remembered because probes do not
+/// always show them: a replica that may not reconnect looks normal while it is still connected.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HoldState {
     /// The replicas that were told to stop replicating and have not confirmed it yet. Kvrocks answers nothing for up to
@@ -24,7 +23,8 @@ pub(super) struct HoldState {
     pub(super) held: BTreeSet<NodeId>,
     /// The masters that are fenced until their data is checked, each with the topology version at which it was fenced.
     pub(super) fenced: BTreeMap<NodeId, u64>,
-    /// The masters that withhold full copies from their replicas, each with its process id.
+    /// The masters that were told to send no full copies, so that they cannot overwrite a replica that has more data.
+    /// The value is the master's process id.
     pub(super) withholding: BTreeMap<NodeId, Option<String>>,
 }
 
@@ -33,7 +33,8 @@ pub(super) struct HoldState {
 pub(super) struct ReplicaHolds {
     nodes: Nodes,
     holds: Arc<Mutex<HoldState>>,
-    /// The nodes that were already asked which restrictions on replication they have. Their answers are in `holds`.
+    /// The nodes that were already asked whether a former leader left their replication blocked. The answers are in
+    /// `holds`.
     recalled: Arc<Mutex<BTreeSet<NodeId>>>,
     /// When each replica was last told to stop replicating.
     held_at: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
@@ -119,7 +120,8 @@ impl ReplicaHolds {
         Ok(())
     }
 
-    /// Forgets the fences that a later version of the topology lifts.
+    /// Forgets the write blocks that were put on masters before topology version `version`. A block ends when the
+    /// master gets a newer version.
     pub(super) fn forget_fences(&self, version: u64) {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }

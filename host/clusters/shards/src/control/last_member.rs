@@ -15,8 +15,8 @@ use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
-/// The request that asks a member whether it keeps running. Members that stop at the same time each take themselves for
-/// the last one and clean up the nodes, which is harmless.
+/// The request that asks another member whether it will keep running. The last member to stop must unblock replication
+/// on the nodes. If several stop at once, each may do so, which is harmless.
 const STAYS: &str = "shards/stays";
 /// How long the cleanup of the database servers may delay this member's shutdown.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -31,7 +31,7 @@ pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
 
 pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
-    // Members of earlier releases do not know the `STAYS` request, so this needs feature level 4.
+    // Skip the cleanup below feature level 4: older members cannot be asked whether they will keep running.
     if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
         return;
     }

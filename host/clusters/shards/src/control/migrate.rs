@@ -31,7 +31,7 @@ use crate::store::ClusterStore;
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
 /// How long a migration that cannot start lets others go first, in milliseconds.
 const POSTPONE_MS: u64 = 1_000;
-/// The advice that is shown for a migration that takes very long.
+/// The message for a migration that takes very long. It names the Kvrocks settings that can make it finish.
 fn slow() -> Message {
     message!(
         "cluster-source-still-sending",
@@ -63,8 +63,8 @@ pub(super) struct Migrator<'a> {
     /// The migration attempt whose target shard has not yet reported whether the slots arrived, and since when the
     /// leader has been waiting.
     unanswered: Mutex<Option<(AttemptId, Instant)>>,
-    /// A revision of the cluster at which no node needed its topology persistence restored. While the cluster stays at
-    /// that revision, the check is skipped.
+    /// A cluster revision at which no node had the saving of its topology switched off for a migration. While the
+    /// revision stays the same, there is no need to look for such nodes again.
     restored_at: Mutex<Option<Revision>>,
 }
 
@@ -141,9 +141,8 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
-        // An attempt with an unknown outcome needs a new topology version. A Kvrocks source that has sent slots
-        // redirects their clients, and deletes their keys when it is fenced, until it gets a new version in which it
-        // owns the slots.
+        // Raise the topology version if an attempt ends with an unknown outcome. A Kvrocks source that has sent the
+        // slots treats them as gone, and may delete their keys, until a new version confirms that it owns them.
         let is_abandoned = !is_known
             && !cluster.document.uses_gossip()
             && matches!(
@@ -251,7 +250,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             }
             if is_target && moved.remaining_slots(entry.slots, to).is_empty() {
                 entry.reason = None;
-                // On Kvrocks the migration keeps running, because the new owner may still forbid writes to the slots.
+                // On Kvrocks, do not mark the migration as done yet. The new owner may still refuse writes to the slots
+                // if it once sent them away, and a later step fixes that.
                 let is_over = cluster.engine == EngineKind::Redis || entry.slot_only;
                 let state = [JobState::Running, JobState::Done][usize::from(is_over)];
                 entry.enter(state);
@@ -262,8 +262,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
                 );
                 add_event(EventKind::MigrationDone, text);
             } else if !is_target {
-                // The keys were at a shard that is neither the source nor the target, so queue the migration again to
-                // continue from that shard.
+                // The slots turned out to be at a third shard, neither the source nor the target. Queue the migration
+                // again, so that it moves them on from there.
                 entry.state = JobState::Queued;
                 let text = message!(
                     "cluster-slots-moved-shard-shard",

@@ -31,8 +31,8 @@ use crate::probed::{ProbeResult, ProbedShard};
 const KEY_COMPARISON: Duration = Duration::from_secs(2);
 /// How long a replica may take to report its sequence number just before it takes over.
 const LAST_LOOK: Duration = Duration::from_millis(200);
-/// The interval and the number of extra probes of Kvrocks replicas whose last contact with a silent master is about to
-/// be too old to delay a failover.
+/// The `(interval, count)` of extra probes of a silent master's Kvrocks replicas. Failover waits until the replicas
+/// have lost contact with the master, and these probes notice that moment sooner.
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 pub(crate) const COMPARE: Duration = Duration::from_secs(3);
@@ -64,7 +64,8 @@ pub(super) struct Evidence {
     pub(super) has_ended: bool,
     /// Whether the master is down and connection attempts to its address also go unanswered.
     pub(super) is_silent: bool,
-    /// Whether the master's address has accepted a connection although the master is down.
+    /// Whether the master still accepts TCP connections although it answers no probes. That suggests a hung process on
+    /// a live machine.
     pub(super) has_accepted: bool,
     /// For how long a master that is down has certainly not answered.
     pub(super) silence: Duration,
@@ -72,8 +73,8 @@ pub(super) struct Evidence {
     pub(super) is_site_lost: bool,
     /// Whether a master that is down may still be busy with a batch of a migration.
     pub(super) is_moving_keys: bool,
-    /// Whether a Kvrocks master that refuses writes may have sent or received slots whose change of owner is not stored
-    /// yet.
+    /// Whether a Kvrocks master may be refusing writes only because a slot migration has just finished and the slots'
+    /// new owner is not stored yet.
     pub(super) awaits_new_owners: bool,
     /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
@@ -85,7 +86,8 @@ pub(super) struct Evidence {
     /// The comparison of each replica's keys with those of the restarted master. It is made only if the master has
     /// accepted new writes, which hide whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
-    /// Whether the comparison of keys is waiting for a replica that is about to answer.
+    /// Whether a restarted master's keys must still be compared with those of a replica that is expected to answer
+    /// again soon.
     pub(super) is_comparison_due: bool,
     /// The voters' verdicts on a master that the leader finds down.
     pub(super) votes: Option<DownVotes>,
@@ -114,7 +116,7 @@ pub(super) struct Observer<'a> {
     pub(super) options: &'a ShardsOptions,
     pub(super) vote_requests: &'a VoteRequests,
     pub(super) confirmations: &'a Confirmations,
-    /// The nodes that do not answer their peers' pings. Filled in when the first shard needs it.
+    /// The nodes that have not answered gossip pings from other nodes. Fetched at most once per round, on first use.
     pub(super) unanswered: &'a OnceCell<BTreeSet<NodeId>>,
 }
 
@@ -139,15 +141,15 @@ impl Observer<'_> {
             return (evidence, latest);
         };
         let has_replica = shard.answering().next().is_some();
-        // In a replica set, a master counts as down even if no replica can replace it, because the Sentinel port
-        // reports that to clients.
+        // In a sharded cluster, a master without replicas is not treated as down, since no failover is possible. In a
+        // replica set it is, because Portolan reports its state to Sentinel clients.
         let is_down =
             self.health.is_down(&master.id) && (has_replica || !self.cluster.mode.is_sharded());
         let restarted = seen.as_ref().ok().filter(|it| !self.health.is_trusted(&master.id, it));
         let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
         let refuses = self.health.refusals(&master.id) > 0;
-        // Check for an exited process only if the probe did not time out: an address at which nothing listens refuses
-        // at once.
+        // Skip the check for an exited process if the probe timed out. After an exit, connections are refused at once
+        // instead of timing out.
         let is_absent =
             seen.as_ref().is_err_and(|error| error.is_absence()) && !has_timed_out(seen);
         let engine = self.nodes.engine(self.cluster);
@@ -196,8 +198,8 @@ impl Observer<'_> {
         (evidence, latest)
     }
 
-    /// Asks a restarted Redis or Valkey master which commands it has executed since its start, and compares its keys
-    /// with the replicas' if no other evidence can show a loss.
+    /// Collects evidence of data loss from a restarted Redis or Valkey master. It reads the master's command counters.
+    /// If the other evidence is inconclusive, it also compares the master's keys with the replicas'.
     async fn examine_restart(self, shard: ProbedShard<'_>, evidence: &mut Evidence) -> Option<()> {
         let (master, seen) = shard.master()?;
         let probe = seen.as_ref().ok()?;
@@ -230,7 +232,8 @@ impl Observer<'_> {
             Some((node.id.clone(), ComparedReplica { keys, replayed: replayed.ok() }))
         }));
         let compared = join_all(compared).await;
-        // Count the master's writes again: writes during the comparison also explain differences.
+        // Read the master's write counters again. Writes made while its keys were compared with the replicas' can
+        // explain keys that differ.
         evidence.since_start = Some(count().await.ok()?);
         evidence.compared_keys = compared.into_iter().flatten().collect();
         Some(())
@@ -270,8 +273,8 @@ impl Observer<'_> {
         self.nodes.engine(self.cluster).is_silent(&master.addr).await
     }
 
-    /// Why each answering replica could not take over, if the master is in doubt. Only replica sets are checked,
-    /// because only there a failover needs a new connection.
+    /// For each replica that answers, why it could not be promoted. Checked only if the master may have failed, and
+    /// only in replica sets, where promotion needs a new connection that the replica might refuse.
     async fn blockers(
         self,
         shard: ProbedShard<'_>,
@@ -312,8 +315,8 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Probes the replicas of a master that is down, and repeats that for a moment while one of them is about to count
-    /// as having lost contact with the master.
+    /// Probes the replicas of a master that is down. Failover must wait while a replica has recently heard from the
+    /// master, so this polls for up to a second if that wait is about to end.
     async fn settled_look(
         self,
         shard: ProbedShard<'_>,
@@ -321,7 +324,7 @@ impl Observer<'_> {
         is_silent: bool,
     ) -> Vec<(NodeId, Probe)> {
         let mut latest = self.last_look(shard).await;
-        // Skip the extra probes in the round that first finds the master down, so that the outage is reported
+        // Do not poll the replicas in the round that first finds the master down, so that the outage is reported
         // without delay.
         let was_down = self.health.misses(&master.id) > self.options.failover_after;
         for _ in (0..LOOK_AGAIN.1).filter(|_| was_down && has_timed_out(seen)) {
@@ -345,21 +348,21 @@ impl Observer<'_> {
             shard.shard.replaced.as_ref().map(|_| shard.shard.forks.taken_over_at());
         let known = self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
         let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-            // Start the log comparison before the end of the shorter log: a replica that was briefly connected
-            // again has new writes on top of the lost ones.
+            // The master has lost writes, so compare the logs from well before the end of the shorter one. The latest
+            // entries may match even though earlier ones differ, if the replica reconnected briefly.
             (Some(known), _) if known > probe.sequence => {
                 Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
             }
-            // For a connected replica, compare logs from the master's last sequence number before the restart,
-            // because the replica may be far beyond it. If that number is unknown, compare only replicas that have
-            // lost their connection.
+            // Compare a connected replica's log with the master's at the master's last position before its restart,
+            // since later entries would match anyway. If that position is unknown, skip connected replicas.
             (known, true) => known,
             (_, false) => Some(u64::MAX),
         };
         self.compare(shard, (master, probe), from).await
     }
 
-    /// Compares the logs of those replicas for which `from` names a sequence number.
+    /// Compares each replica's log with its master's. `from` returns the sequence number to start at for a replica, or
+    /// `None` to skip it.
     async fn compare(
         self,
         shard: ProbedShard<'_>,
@@ -398,8 +401,8 @@ impl Observer<'_> {
     }
 }
 
-/// Whether a Kvrocks replica's last contact with its master will be too old to delay a failover within a second, unless
-/// a ping arrives. The regular probes would notice that only after another timeout.
+/// Whether a Kvrocks replica will count as having lost contact with its master within the next second. Failover waits
+/// for that moment, which the regular probes would notice late.
 fn is_about_to_lose(replica: &Probe, is_silent: bool) -> bool {
     let is_last_second = replica.last_contact_s == Some(heard_for_s(replica, is_silent));
     replica.lineage.is_none() && replica.is_linked && is_last_second

@@ -14,8 +14,8 @@ use crate::nodes::Nodes;
 
 /// A ping that is under way for this long counts as unanswered. It is more than a round trip between continents.
 const ROUND_TRIP: Duration = Duration::from_millis(400);
-/// The most nodes that are asked for their pending pings. Each node pings one other node a second, and prefers nodes
-/// that it has not heard from lately.
+/// At most this many nodes are asked which of their gossip pings are unanswered. A sample suffices, because each node
+/// prefers to ping peers that it has not heard from lately.
 const WITNESSES: usize = 16;
 
 /// The nodes that have left a ping of another node unanswered.

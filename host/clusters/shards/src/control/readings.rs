@@ -92,8 +92,8 @@ impl Readings {
         })
     }
 
-    /// Whether these stored facts about the masters and the `earlier` ones have the same process ids, replication ids
-    /// or log digests, and key sample.
+    /// Whether this record describes the same master processes and the same data histories as `earlier`, and has the
+    /// same sample of keys. Sequence numbers are not compared.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
@@ -149,11 +149,11 @@ pub(crate) async fn unchecked(
 pub(super) struct StoredReadings {
     readings: Readings,
     at: Option<Instant>,
-    /// The identifiers of each shard's data (replication ids, or digests of Kvrocks log entries), whether or not they
-    /// are stored yet.
+    /// For each shard id, the values by which a server with the shard's data can be recognised: replication ids, or
+    /// digests of Kvrocks log entries. Includes values not yet written to the Raft store.
     histories: BTreeMap<u64, Vec<String>>,
-    /// For each shard: when its master may next be asked for the digest of its latest log entry, the process that was
-    /// asked last, and the entry's sequence number if that process answered.
+    /// Limits how often each shard's Kvrocks master is asked for a digest of its log. The tuple holds the earliest time
+    /// of the next request, the process id last asked, and the sequence number of the last digest.
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }
@@ -186,8 +186,8 @@ impl StoredReadings {
                 continue;
             };
             let sequence = reading.sequence;
-            // Ask a new master process at once: its log may lack the entry that was recorded last, as it does after a
-            // full copy.
+            // If the master's process has changed, fetch a new log digest at once. The new process may lack the log
+            // entry of the previous digest, for example after a full copy.
             let is_due = |(at, process, marked): &(Instant, Option<String>, Option<u64>)| {
                 *process != reading.process || *marked != Some(sequence) && Instant::now() >= *at
             };
@@ -242,8 +242,8 @@ impl StoredReadings {
             ..Readings::default()
         };
         let is_upgraded = store.is_upgraded();
-        // Keep the stored process id and sequence number of a replaced Redis or Valkey master until it is seen as a
-        // replica, so that any leader notices its restart.
+        // Keep storing a replaced Redis or Valkey master's process id and sequence number until it is seen as a
+        // replica. Any leader can then detect its restart by a changed process id.
         let awaits_demotion = |node: &Node| {
             cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
         };

@@ -19,8 +19,8 @@ const TOPIC: &str = "shards/blockers";
 /// How often a member checks which clusters are due for a failover dry run, and asks the other members for the results
 /// of theirs.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
-/// The time between two failover dry runs of a cluster, in probe intervals: first after a run that found no problem,
-/// then after one that did.
+/// The time between two failover dry runs of a cluster, in probe intervals, as the pair
+/// `(after a clean run, after a run that found a problem)`.
 const EVERY: (u32, u32) = (10, 3);
 const LONGEST_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval between failover dry runs is at least this long times the total number of nodes, which limits the load
@@ -85,8 +85,8 @@ async fn rehearse_if_due(
         before => before.map(|it| it.blockers).unwrap_or_default(),
     };
     let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
-    // Only the leader compares replicas with their masters, because the forecast of a site's loss uses only the
-    // leader's comparison.
+    // Only the leader's dry run compares the replicas with their masters. The result is needed only to predict
+    // failovers after the loss of a site, which the leader does.
     let compares = leads && cluster.has_sites();
     let rehearsal = shards.nodes.rehearse(&cluster_ref, &cluster, compares).await;
     let blockers = rehearsal.blockers.clone();

@@ -30,12 +30,12 @@ enum RepairResult {
     UpToDate(Option<Message>),
     /// The node has the stored topology version but different content.
     Differs(Message),
-    /// The node's resynchronisation has begun, with the marker by which its completion is recognised. An error says why
-    /// it could not begin.
+    /// The node was told to make a full copy. Holds the value to pass to `has_resynced` to check for completion, or the
+    /// reason why the command failed.
     Resync(Result<u64, Message>),
     Conflict(Message),
-    /// The connection broke while the topology was being sent. The text is reported as a conflict if that keeps
-    /// happening.
+    /// The connection broke while the topology was being sent. If that keeps happening, this message is reported in a
+    /// `Conflict` event.
     Interrupted(Message),
     /// There is nothing to record; the next probe round shows whether the node needs another command.
     Nothing,
@@ -92,7 +92,8 @@ impl RepairTasks {
                     health.resync_began(&id, None);
                     health.report_once(EventKind::NeedsResync, text);
                 }
-                // Ignore the result of sending an old topology version: it no longer matters.
+                // Ignore the result if the cluster's topology version has changed since the command was sent to the
+                // node.
                 _ if version != current => {}
                 RepairResult::Differs(was) => differing.push(was),
                 RepairResult::Interrupted(_) if earlier + 1 < MAX_INTERRUPTIONS => {
@@ -248,8 +249,8 @@ impl Repairer {
             Ok(_) if differs(&theirs, &desired.of(&node.id)) => {
                 RepairResult::Differs(message!("cluster-is", "{addr} is {was}", addr = node.addr))
             }
-            // The node has stored the topology version without changing its role. Sending its id and topology again
-            // makes it retry.
+            // The node has the current topology version but the wrong role, so it failed to apply that topology. Send
+            // the topology again to make it retry.
             Ok(probe) if probe.role != node.role => match self.push(desired, node, was).await {
                 RepairResult::UpToDate(_) => RepairResult::UpToDate(Some(message!(
                     "cluster-in-another-role",

@@ -288,8 +288,8 @@ impl<'a> Rounds<'a> {
             !matches!(repair, Repair::Push(_) | Repair::Compare(_))
                 || !self.nodes.reserved.contains(&node.id)
         });
-        // Update the exit watchers before sending the repair commands, so that a silent, replaced master is sent the
-        // command that blocks its writes before its successor is promoted.
+        // Update the tasks that hold connections to the masters before sending any repair command. Those tasks block
+        // the writes of a replaced master, which must happen before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs, began).await;
         self.known = Some(stored);
@@ -306,8 +306,8 @@ impl<'a> Rounds<'a> {
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
-    /// Keeps the probe results for Portolan's Sentinel-compatible port and, if the cluster has sites, for forecasts of
-    /// a site's loss. The nodes' settings are read again when the cluster has changed, or if `compares` is true.
+    /// Caches a round's probe results for the Sentinel-compatible port and for predicting the effect of a site's loss.
+    /// The nodes' failover settings are read again if the cluster has changed or `compares` is true.
     async fn keep_answers(
         &mut self,
         probed: &Stored<Cluster>,

@@ -12,8 +12,8 @@ use crate::nodes::Nodes;
 
 /// How often the sample of keys that identifies a replica set's data is renewed.
 const EVERY: Duration = Duration::from_secs(60);
-/// The pause before the key sample is renewed when the number of keys has doubled or halved. The pause doubles for as
-/// long as that goes on, because each renewal is a write to the store.
+/// Portolan stores a sample of a master's keys to recognise its data later. This is the initial delay before it
+/// resamples after the key count has doubled or halved. The delay doubles each time, to limit writes to the store.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// When the master's keys were last sampled, and how many keys it had then.

@@ -24,7 +24,7 @@ const LEFTOVER_EVERY: Duration = Duration::from_secs(60);
 pub(super) struct SentinelVerdict {
     /// Whether the Sentinels have the quorum to replace the master. `None` while that is uncertain.
     pub(super) have_quorum: Option<bool>,
-    /// The node that the Sentinels have named as the master since the last failover in the store.
+    /// The node that the Sentinels name as the master. Answers that predate the last stored failover are ignored.
     pub(super) master: Option<NodeId>,
 }
 
@@ -35,16 +35,16 @@ type DatedSurvey = (SentinelSurvey, u64);
 pub(super) struct SentinelWatch {
     running: Option<AbortOnDropHandle<DatedSurvey>>,
     last: Option<DatedSurvey>,
-    /// From how many Sentinels the second-to-last survey received announcements. One survey with too few proves
-    /// nothing, because a Sentinel's failover also closes the connection on which the survey listens.
+    /// How many Sentinels were heard on their Pub/Sub channel in the check before the latest. Two checks are needed to
+    /// conclude that Sentinels are gone, because a failover can interrupt one.
     heard_before: Option<u32>,
     too_few_since: Option<Instant>,
     surveyed_at: Option<Instant>,
 }
 
 impl SentinelWatch {
-    /// Updates the verdict on the Sentinels from a round's probes. While enough Sentinels are connected, surveys run
-    /// back to back.
+    /// Returns whether enough Sentinels are alive to run failovers, and which master they name. While enough are
+    /// connected, it keeps querying them in the background.
     pub(super) fn verdict(
         &mut self,
         nodes: &Nodes,
@@ -71,8 +71,8 @@ impl SentinelWatch {
             self.running = Some(AbortOnDropHandle::new(tokio::spawn(survey)));
         }
 
-        // Count only Sentinels whose announcements were received: the subscription of a Sentinel whose machine is gone
-        // stays for minutes.
+        // Count only the Sentinels whose hello messages were received recently. The number of subscribers can be too
+        // high, because a dead machine's subscription lingers for minutes.
         let unknown = SentinelSurvey::default();
         let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
         let heard =

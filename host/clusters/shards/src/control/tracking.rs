@@ -12,8 +12,8 @@ use crate::shards::Shards;
 
 /// How often to check whether the leader's probes have found a node with a newer topology version than the stored one.
 const LOOK: Duration = Duration::from_millis(500);
-/// How often the stored topology is compared with the nodes' even without a newer version. Nodes that gossip have no
-/// version.
+/// How often a watch-only cluster's topology is read from its nodes even if no node reports a newer topology version.
+/// Redis and Valkey cluster nodes never report one.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
 /// Keeps the stored topology in line with the nodes whenever the cluster is in watch-only mode. Never returns.

@@ -32,8 +32,8 @@ pub(super) struct VoteRequests {
 }
 
 impl VoteRequests {
-    /// Asks the voters early about the masters that are close to counting as down, so that the voters wait for a
-    /// hanging master in parallel with the leader's probe.
+    /// Asks the Raft voters to probe each master that is about to count as down. Their probes then time out in parallel
+    /// with the leader's, which speeds up failover.
     pub(super) fn open(
         group: &Arc<dyn Group>,
         cluster_ref: &ClusterRef,

@@ -49,7 +49,8 @@ impl WhatIf {
                     continue;
                 }
                 Some(failure) => failure,
-                // A master that has just become a replica has handed over.
+                // Do not report a failure for a master that has become a replica: it gave up its role in a planned
+                // failover.
                 None if is_well || seen.as_ref().is_ok_and(|it| it.role == Role::Slave) => continue,
                 None => Failure { master: master.id.clone(), since: began, successor: None },
             };

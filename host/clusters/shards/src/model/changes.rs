@@ -175,7 +175,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes a shard that owns no slots. The shards after it move up.
+    /// Removes a shard that owns no slots. The indexes of the later shards decrease by one.
     pub fn remove_shard(&mut self, index: usize) -> Result<Shard, ShardsError> {
         let shard = self.shard(index)?;
         if !shard.slots.is_empty() {
@@ -291,7 +291,8 @@ impl Cluster {
                 (node.shared_up_to, node.outage) = (None, (!is_sharded).then_some(Outage::Behind));
                 shard.replaced.take_if(|replaced| replaced == id);
             } else if node.is_appointed() {
-                // This node was chosen but never took over, so `replaced` still names the master before it.
+                // This node was chosen as the master in the previous failover but never took over. So leave
+                // `shard.replaced` pointing to the last real master.
                 node.role = Role::Slave;
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
@@ -343,11 +344,12 @@ impl Cluster {
             Some(Handover { to: to.clone(), version: self.version, timeout_ms, reason });
     }
 
-    /// Sets `min_replicas` to the operator's limit, but no higher than the number of replicas that follow the master.
-    /// So a master stops accepting writes only if it is cut off from both the leader and its replicas.
+    /// Sets `min_replicas` to the operator's value, capped at the number of replicas that follow the master. With this
+    /// cap, a failed replica does not block the master's writes, as long as the leader can still reach the master.
     pub fn fit_min_replicas(&mut self, index: usize) {
         let following = match self.mode {
-            // Shards have different numbers of replicas, so the limit is applied per shard when its topology is built.
+            // Do not cap `min_replicas` here in a sharded cluster. Shards have different numbers of replicas, so each
+            // gets its own cap when the topology is sent.
             ClusterMode::Sharded => u32::MAX,
             ClusterMode::ReplicaSet => self.shards[index].following(),
         };
@@ -370,7 +372,7 @@ impl Cluster {
         self.shards.iter().any(|shard| self.is_changing_master(shard))
     }
 
-    /// Gives a fenced master its slots back.
+    /// Cancels a planned failover. The next topology version lets the old master accept writes again.
     pub fn abort_handover(&mut self, index: usize) {
         self.shards[index].handover = None;
         self.version = self.next_version();
@@ -403,7 +405,7 @@ impl Cluster {
 }
 
 /// Creates a shard at the topology version `version`, with the first node as its master. All nodes are empty, so the
-/// replicas count as synced. The shard's replication history begins at the master's sequence number.
+/// replicas count as synced. The master's sequence number is recorded, since it can be above 0 after a flush.
 fn new_shard(nodes: impl IntoIterator<Item = NewNode>, version: u64) -> Shard {
     let mut shard = Shard::default();
     for node in nodes {

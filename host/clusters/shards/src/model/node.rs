@@ -48,7 +48,8 @@ pub struct Node {
     /// restarted while this node did not answer. Stored from feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compare_from: Option<u64>,
-    /// Whether Portolan has switched off the node's topology persistence for a migration, and must switch it on again.
+    /// Whether Portolan has told the node not to save its topology to disk during a migration, and must undo that. This
+    /// keeps a restarted source from serving slots that it has sent away.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_volatile: bool,
     /// The node's site and failover priority.
@@ -73,8 +74,8 @@ pub struct Node {
     /// genuine node. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted: Option<String>,
-    /// The original values of the server settings that Portolan has overwritten, by name, each encrypted like the
-    /// password. A value is `None` if it could not be read. Stored from feature level 4.
+    /// The original values of the server settings that Portolan has overwritten, by name. Each is encrypted like the
+    /// node's password, or is `None` if it could not be read. Stored only once all members support feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub originals: BTreeMap<String, Option<String>>,
 }
@@ -87,8 +88,8 @@ pub enum Outage {
     Down,
     /// Another server answers at the node's address.
     Stranger,
-    /// The node is a replica that is not linked to its master or lags by more than `replica_max_lag`, or it was chosen
-    /// as the master of a replica set and has not taken over yet.
+    /// The node is not ready for clients. Either it is a replica that is disconnected or lags by more than
+    /// `replica_max_lag`, or it is a replica set's new master that has not taken over yet.
     Behind,
 }
 
@@ -190,7 +191,8 @@ pub struct NewNode {
     pub sealed_password: Option<String>,
     /// When the node was added, in seconds since 1970.
     pub created_at: u64,
-    /// The node's sequence number. It is above 0 if the node was emptied and is not new.
+    /// The node's sequence number. An empty server can have one above 0, because deleting its keys does not reset the
+    /// number.
     pub sequence: u64,
     /// The id of the server process that is being added. It is stored as [`Node::adopted`], so that this process counts
     /// as the genuine node.

@@ -106,8 +106,8 @@ impl Nodes {
         Some(join_all(compared).await.into_iter().flatten().collect())
     }
 
-    /// Checks whether a replica catches up with `before`, a probe of the shard's master. `None` if a node does not
-    /// answer.
+    /// Checks whether a replica's replication works, by waiting for it to reach the master's position in the probe
+    /// result `before`. `None` if a node does not answer.
     async fn link(
         &self,
         cluster: &Cluster,
@@ -146,8 +146,8 @@ impl Nodes {
         if keys(&copy) >= keys(before) {
             return Some(Link::Live);
         }
-        // The replica has fewer keys, but the master may have deleted keys and written others since, so probe the
-        // master again.
+        // Before reporting that the replica lacks keys, probe the master again. Recent writes and deletions on the
+        // master may explain the difference.
         let after = self.probe(cluster, shard.master()?).await.ok()?;
         let written = after.sequence.saturating_sub(copy.sequence) / KEY_BYTES;
         Some(match keys(&after).saturating_sub(keys(&copy) + written) {

@@ -51,9 +51,8 @@ impl DesiredTopology {
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
-    /// The running Kvrocks migration whose source is this master. The master still owns the slots in its topology,
-    /// although their keys may have left. Only the sending process knows that, so a restarted or replaced source must
-    /// not get these slots until the target has reported what arrived.
+    /// The running Kvrocks migration whose source is this master, if any. A source that was restarted or replaced does
+    /// not know whether the slots have left. So it must get no topology until the target reports whether they arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {
@@ -116,8 +115,8 @@ fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
     }
 }
 
-/// What is stored about each replica's replication history. It is used to detect writes that the shard lacks before the
-/// replica is told whom to follow. Masters need no entry, because their data defines the shard's.
+/// The stored replication history of each replica. Before a replica is pointed at its master, this is used to detect
+/// whether it has writes that the master lacks.
 fn histories(cluster: &Cluster) -> Vec<ReplicaHistory> {
     let replicas = cluster.nodes().filter(|(_, node)| node.role == Role::Slave);
     let histories = replicas.map(|(index, node)| ReplicaHistory {

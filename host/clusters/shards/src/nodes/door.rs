@@ -28,8 +28,8 @@ enum Warrant {
     Own,
     /// An operator has requested the command.
     Ordered,
-    /// The command lifts a restriction on replication or writes, restores a setting, or finishes something that
-    /// Portolan has begun.
+    /// The reason for sending a command is to clean up after Portolan: to unblock replication or writes, restore a
+    /// setting, or finish an operation that it began.
     Undo,
 }
 
@@ -105,8 +105,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Checks that Portolan may send the command, and that a migration's source master is the expected node. The
-    /// engines check the target's id with each batch of keys.
+    /// Checks that Portolan may send a command of the kind `warrant` to a migration's source master, and that the
+    /// server there is the expected node. The target's identity is checked later, with each batch of keys.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -127,8 +127,8 @@ impl<'a> Door<'a> {
         self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
     }
 
-    /// Fails if the node would need a full copy in a format that it cannot load. A replica drops its own data before it
-    /// finds that out.
+    /// Fails if pointing the node at its master would destroy its data for nothing, because it cannot load the master's
+    /// snapshot format. A replica drops its own data before it tries to load a snapshot.
     async fn check_benefit_of_following(
         self,
         node: &Node,
@@ -153,8 +153,8 @@ impl<'a> Door<'a> {
 
 /// Commands that change topologies and roles.
 impl Door<'_> {
-    /// Sends a topology to a node. `force` marks an operator's order, which is carried out even if another controller
-    /// is in charge or the node could not load its master's data.
+    /// Sends a topology to a node. `force` skips two safety checks: that no other controller is in charge, and that the
+    /// node can load its master's snapshot format.
     pub(crate) async fn push(
         self,
         node: &Node,
@@ -163,8 +163,9 @@ impl Door<'_> {
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
         if !force {
-            // While Sentinels decide the roles, allow only a topology that keeps the node's role: sending it merely
-            // renews the node's id tag. A new node is exempt, because the Sentinels do not know it.
+            // While Sentinels decide the roles, allow only a topology that leaves the node's role unchanged. Sending it
+            // only refreshes the node id that Portolan stores on the server. A new node is exempt, because the
+            // Sentinels do not know it.
             let is_settled =
                 self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
             if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
@@ -207,7 +208,8 @@ impl Door<'_> {
         }
     }
 
-    /// Takes a removed node out of the cluster whose other nodes are `rest`.
+    /// Makes a node that was removed from the cluster stop replicating and serving slots. `rest` is the topology of the
+    /// remaining nodes.
     pub(crate) async fn detach(self, node: &Node, rest: &Topology) -> Result<(), NodeError> {
         self.commands()?.detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
     }
@@ -246,8 +248,9 @@ impl Door<'_> {
         self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
-    /// Fences a master that has come back as a process other than `former`. The fence must arrive before clients write,
-    /// so the node's id tag is checked on the same connection, and only a server without a tag is probed first.
+    /// Blocks writes on a master whose process id is no longer `former`. To be faster than clients, it checks the node
+    /// id that Portolan stored on the server over the same connection. A server without that id is first identified by
+    /// a full probe.
     pub(crate) async fn fence_restarted(
         self,
         node: &Node,
@@ -264,8 +267,8 @@ impl Door<'_> {
         }
     }
 
-    /// Opens an idle connection to a master's verified process, over which [`Door::fence_early`] can later block its
-    /// writes.
+    /// Opens a spare connection to the master's process with the id `process`. If the master later hangs,
+    /// [`Door::fence_early`] uses that connection to block its writes.
     pub(crate) async fn stand_by(
         self,
         node: &Node,
@@ -344,8 +347,8 @@ impl Door<'_> {
         self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
-    /// Restores the MIGRATING and IMPORTING states of a migration's half-moved slots, and returns the number of
-    /// conflicting keys. Only Redis and Valkey have such slots.
+    /// Restores the MIGRATING and IMPORTING states of a Redis or Valkey migration's half-moved slots. Returns how many
+    /// already moved keys were written again at the source.
     pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
         match self.cluster.uses_gossip() {
             true => {

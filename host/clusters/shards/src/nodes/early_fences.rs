@@ -1,5 +1,6 @@
-//! Requests the *early fence*: a command that blocks the writes of a master that was replaced while it did not answer.
-//! The leader's tasks that watch for exits of masters send it, because only they have a connection open.
+//! Blocks the writes of a master that was replaced while it did not answer. The command is sent *early*, before that
+//! master answers again, over a connection opened beforehand. This module passes the order to the leader's task that
+//! holds that connection.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

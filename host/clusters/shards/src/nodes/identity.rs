@@ -14,8 +14,8 @@ pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> Pro
     if !cluster.mode.is_sharded() {
         check_identity(&node.id, &probe)?;
         if probe.cluster_state != ClusterState::Outside {
-            // The identity tag that Portolan set on the server proves that it is this node, so use the stored node id:
-            // the server's data directory may have moved.
+            // Portolan's tag on the server proves which node this is, so use the stored node id. The id in the probe
+            // depends on the server's data directory, which may have moved.
             probe.id = Some(node.id.clone());
         }
         return Ok(probe);
@@ -60,8 +60,8 @@ impl Nodes {
         Ok(probe)
     }
 
-    /// Finds masters that are gone although a server answers at their address. `seen` is in the order of
-    /// [`Cluster::nodes`].
+    /// Finds masters whose address is answered by a different server, and replaces their probe results in `seen` with
+    /// an error. `seen` is in the order of [`Cluster::nodes`].
     pub(super) async fn detect_impostors(&self, cluster: &Cluster, seen: &mut [ProbeResult]) {
         let mut gone = vec![];
         for shard in cluster.probed(seen) {
@@ -101,8 +101,8 @@ impl Nodes {
         })
     }
 
-    /// Whether some replica is not linked to `master`, and its gossip lists that master as failing or without an
-    /// address.
+    /// Whether the replicas have lost `master`: at least one is disconnected from it, and lists it in `CLUSTER NODES`
+    /// as failing or without an address.
     async fn is_lost(&self, cluster: &Cluster, shard: ProbedShard<'_>, master: &Node) -> bool {
         for (replica, probe) in shard.answering() {
             if probe.cluster_state == ClusterState::Gossip && !probe.is_linked {
@@ -117,9 +117,9 @@ impl Nodes {
     }
 }
 
-/// Fills in the node id and topology version in the probe of a node in a watched replica set, as if Portolan had tagged
-/// the server. The server gets no commands, so a matching data directory is proof enough of its identity, even if
-/// another Portolan group has tagged it.
+/// Fills in the node id and topology version in the probe result of a watch-only replica set's node, where Portolan
+/// cannot store them on the server. A matching data directory suffices as identification, because a mistake cannot harm
+/// a server that is only read.
 async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
     if check_identity(&node.id, &probe).is_err() {
         probe.cluster_state = ClusterState::Outside;

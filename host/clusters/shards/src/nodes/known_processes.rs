@@ -18,7 +18,8 @@ struct KnownProcess {
     reading: Option<DataReading>,
     /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
-    /// A process at the node's address whose data was compared and found not to be the shard's.
+    /// The id of a process at the node's address that was found to be a foreign server, because its data does not match
+    /// the shard's.
     refuted: Option<String>,
     /// When the node was last probed while it was announced to clients as the master.
     announced_at: Option<Instant>,
@@ -38,7 +39,8 @@ impl KnownProcesses {
         });
     }
 
-    /// Whether the replication id of a node's process has changed since its first answer, as happens with a full copy.
+    /// Whether a node's replication id has changed since this member first probed its current process. A full copy
+    /// causes such a change.
     pub(super) fn has_changed_history(&self, id: &NodeId, now: &DataReading) -> bool {
         self.with(id, |known| {
             let both = known.first_history.as_ref().zip(now.lineage.as_ref());

@@ -1,5 +1,5 @@
-//! Decides whether a restriction on a node's replication protects data from being overwritten, or is only a precaution.
-//! It uses only fresh probes and the store.
+//! Decides whether it is safe to let a replica whose replication Portolan has blocked copy its master again. It is
+//! unsafe if the replica has the last copy of some data. Only fresh probes and the store are used.
 
 use portolan_engine::{LogComparison, NodeError, Probe};
 use tokio::time::timeout;
@@ -15,11 +15,13 @@ pub(super) enum Danger {
     None,
     /// Whether data would be overwritten depends on a node that does not answer.
     Possible,
-    /// Both nodes answer, and the master cannot show that it has the replica's data.
+    /// The replica's data would probably be overwritten: both it and its master answer, and the master cannot show that
+    /// it has that data.
     Evident,
 }
 
-/// A shard's probes and its master's last stored state, for judging which replicas' data is at risk.
+/// The inputs for judging whether a replica has the last copy of some data: the shard's probe results, and the master's
+/// last stored replication position.
 #[derive(Clone, Copy)]
 pub(super) struct Copies<'a> {
     pub(super) nodes: &'a Nodes,
@@ -28,7 +30,7 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// The danger that a replica's data is overwritten if it connects to its master.
+    /// Rates the risk that a replica loses data that only it has if it connects to its master.
     pub(super) async fn danger_to(self, node: &Node, replica: &Probe) -> Danger {
         if replica.is_linked || is_empty(replica) {
             return Danger::None;
@@ -53,8 +55,8 @@ impl Copies<'_> {
         }
     }
 
-    /// The danger that replicas' data is overwritten if their master sends full copies again. Replicas whose
-    /// replication is stopped are not at risk.
+    /// Rates the risk that any replica loses data that only it has if the master is allowed to send full copies again.
+    /// Replicas whose replication is stopped are not at risk.
     pub(super) async fn danger_from(self, master: &Probe) -> Danger {
         let has_lost = match &self.shard.shard.loss {
             Some(loss) if loss.is_keeper_given_up() => false,
@@ -88,8 +90,8 @@ impl Copies<'_> {
             // only after it has checked that process's data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
-            // If nothing is stored about the master, its data is proven only if its replication history continues the
-            // replica's.
+            // Without a stored earlier position of the master, assume that it lacks the replica's data, unless its
+            // replication history covers the replica's offset.
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }

@@ -43,8 +43,8 @@ impl Nodes {
         gone.await.map_err(ShardsError::node(&node.addr))
     }
 
-    /// Fails while the successor of a removed Kvrocks master is still its replica, and so would copy whatever happens
-    /// to the removed node's data.
+    /// Fails until the successor of a removed Kvrocks master has stopped replicating from it. Until then, any change to
+    /// the removed node's data would be copied to the successor.
     async fn await_takeover_from(&self, node: &Node, cluster: &Cluster) -> Result<(), ShardsError> {
         let shard = cluster.shards.iter().find(|it| it.replaced.as_ref() == Some(&node.id));
         if let Some(successor) =

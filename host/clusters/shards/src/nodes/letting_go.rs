@@ -13,7 +13,8 @@ use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The restrictions on replication that stay on a node after Portolan releases it.
+/// Which replication blocks Portolan leaves on a node when it stops managing it, because lifting them could overwrite
+/// the last copy of some data.
 #[derive(Default)]
 struct Remaining {
     is_held: bool,
@@ -46,17 +47,18 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lifts the restrictions on replication that are only a precaution and protect no data. Once no member runs,
-    /// nothing would lift them later.
+    /// Unblocks replication on the nodes wherever that endangers no data. Called when the last Portolan member shuts
+    /// down, because nobody would unblock it afterwards.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
-        // Lift nothing if a node has a newer topology. It shows that other members are still running, and that this
-        // member is only cut off from them.
+        // Leave replication blocked if a node has a newer topology than this member knows. Other members are then still
+        // running, and this one is only cut off from them.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
         let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
-            // Nodes that gossip have no version, so only their roles show a later failover.
+            // Redis and Valkey cluster nodes report no topology version. Detect a failover that this member has missed
+            // from their roles instead, and leave that shard alone.
             let leads = |(_, seen): (&Node, &ProbeResult)| {
                 seen.as_ref().is_ok_and(|it| {
                     it.cluster_state == ClusterState::Gossip && it.role == Role::Master
@@ -157,8 +159,8 @@ impl Nodes {
         let shard = copies.shard;
         let released = match seen {
             Ok(probe) => self.release_answering(desired, copies, node, probe).await,
-            // Resume a master that is still loading: the write pause that fenced it after its restart would outlast the
-            // loading.
+            // Lift the write pause even on a master that is still loading its data. Portolan paused it after its
+            // restart, and it would otherwise stay paused after loading.
             Err(NodeError::Loading)
                 if node.role == Role::Master && !shard.cluster.mode.is_sharded() =>
             {
@@ -212,8 +214,8 @@ impl Nodes {
         }
         let remaining = self.lift_below(Danger::Possible, desired, copies, node, probe).await?;
         if remaining.is_held {
-            // Change nothing else on a replica whose replication stays stopped: any change would also save that stopped
-            // state in its configuration file.
+            // This replica stays disconnected, because it may have the last copy of some data. Do not restore its
+            // settings: that would also save the disconnected state in its configuration file.
             let text = message!(
                 "cluster-left-held",
                 "{addr} may have the last copy of data, and stays held so that its master cannot overwrite it; promote it or \
@@ -256,8 +258,8 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lets a node replicate and send full copies again, unless the risk that this overwrites a replica's data is
-    /// `least` or higher.
+    /// Lets a node replicate and send full copies again. A block stays if lifting it could overwrite data that only a
+    /// replica has, with a `Danger` level of at least `least`.
     async fn lift_below(
         &self,
         least: Danger,
@@ -270,8 +272,8 @@ impl Nodes {
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
-        // Leave replication disabled on a replaced master that still has the master role. The setting has no effect
-        // yet, and lifting it would also unblock the node's writes.
+        // Skip a replaced master that still has the master role. Its replication block does no harm yet, and the
+        // command that lifts it would also unblock the node's writes.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
                 node.role == Role::Slave && copies.danger_to(node, probe).await >= least;
@@ -289,8 +291,8 @@ impl Nodes {
         Ok(remaining)
     }
 
-    /// Returns `text`, followed by a message that lists the original settings that were not restored on the node. The
-    /// store is about to forget those values.
+    /// Returns the warning `text`, plus a message that lists the node's original settings for the operator to restore
+    /// by hand. Portolan is about to delete its record of them.
     fn with_originals(&self, node: &Node, text: Message) -> Vec<Message> {
         let mut values = self.originals(node, &[]).unwrap_or_default();
         if node.is_kept_from_elections {

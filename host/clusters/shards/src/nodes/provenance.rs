@@ -32,16 +32,18 @@ const OWN_ENTRIES: u64 = 8;
 /// By how many percent a server's data size may differ from the node's last known size, for the server to be accepted
 /// as that node.
 const TOLERANCE_PERCENT: u64 = 10;
-/// A server is identified by matching keys only if it has at most twice as many keys as were known, plus this many.
+/// Matching keys identify a server as a known node only if the server has at most twice as many keys as were last seen,
+/// plus this many.
 const FEW_KEYS: u64 = 100;
-/// Two databases of one application may have this many equal keys, such as settings.
+/// Up to this many equal keys do not prove that two servers hold the same database. Separate databases of one
+/// application often share a few keys, such as settings.
 const EQUAL_BY_CHANCE: u64 = 16;
 /// The largest number of keys at which an unidentified server is compared key by key.
 const COMPARED_WHOLE: u64 = 10_000;
 /// A server counts as just started while its uptime is at most this many seconds.
 const JUST_STARTED_S: u64 = 2;
-/// For this long after a failover, clients may still write to the former master's address, so a server that has just
-/// started there may not be empty.
+/// For this long after a failover, clients may still write to the former master's address. Keys on a server that has
+/// just started there then do not prove that it is a foreign server.
 const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
 /// Formats the identifier of a Kvrocks log entry, by which the shard's data can be recognised later.
@@ -135,9 +137,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard's data was copied from the very process of the server being identified. If so, that server is
-    /// a foreign one whose replica was promoted, and equal data proves nothing: a node that had restarted would have a
-    /// new replication id.
+    /// Whether the shard once replicated from the running process of this unidentified server. Equal data then does not
+    /// prove that the server is the expected node, which would have a new replication id after its restart.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
@@ -162,8 +163,8 @@ impl<'a> Candidate<'a> {
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
     }
 
-    /// Whether a replica has copied its data from an unidentified process. The server being checked may be that same
-    /// one after a restart, so the replica's data cannot confirm its identity.
+    /// Whether the replica `witness` has made a full copy from an unknown source. That source may be the server being
+    /// identified, so equal data on the two would prove nothing.
     fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
         witness.role == Role::Slave
             && self.nodes.known_processes.has_changed_history(&witness.id, now)
@@ -172,8 +173,8 @@ impl<'a> Candidate<'a> {
             })
     }
 
-    /// Whether a node with this replication id has copied the server being checked, so that its data cannot confirm
-    /// that server's identity.
+    /// Whether the server being identified is a master with the replication id `history`. A node with that id got its
+    /// data from this server, so equal data on the two proves nothing.
     fn is_copied_by(self, history: &str) -> bool {
         self.probe.role == Role::Master
             && self.probe.lineage.as_ref().is_some_and(|it| it.id == history)
@@ -218,7 +219,8 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// Whether the server being identified is linked to a master outside the shard, or has only replicas outside it.
+    /// Whether this unidentified server takes part in another deployment's replication: it follows a master outside the
+    /// shard, or it has replicas and none of them belongs to the shard.
     async fn replicates_with_others(self) -> bool {
         for replica in &self.probe.replicas {
             if node_at(self.shard.nodes.iter(), replica).await.is_some() {
@@ -247,8 +249,8 @@ impl<'a> Candidate<'a> {
         {
             return Ok(Some(true));
         }
-        // Do not reject a replaced master permanently only because its log lacks the recorded entries: its writes
-        // differ from its successor's anyway.
+        // Remember the server as foreign only if it should be the master, or if another node's data contradicts it. A
+        // former master's log differs from the shard's stored log digests anyway.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
@@ -257,8 +259,8 @@ impl<'a> Candidate<'a> {
         Ok(verdict)
     }
 
-    /// Whether the server being identified is small enough to have grown from `keys` known keys. Two databases of one
-    /// application may share some keys, so a few keys cannot identify a much larger database.
+    /// Whether the server being identified has at most about twice `keys` keys. If it has far more, a match on those
+    /// few keys may be chance and does not show that it is the same database.
     fn may_have_grown_from(self, keys: u64) -> bool {
         self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
     }
@@ -279,14 +281,13 @@ impl<'a> Candidate<'a> {
         let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
         let found = self.nodes.in_time(self.cluster, engine.find_sample(&access, &sample)).await;
         let SampleMatch { equal, different, absent } = match found {
-            // A server that refuses to show the sampled keys is not accepted as the node, even if its data size
-            // matches.
+            // If the server refuses to let Portolan read the keys that would identify it, treat it as a foreign server.
             Err(NodeError::Refused(_)) => return Ok(Some(false)),
             found => found?,
         };
         let (sampled, keys) = (equal + different + absent, lineage.keys);
-        // A master restored from an older snapshot lacks the newer keys. Accept it if it has over half as many of the
-        // sampled keys as its smaller size predicts.
+        // A master restored from an older snapshot has only part of the keys that Portolan sampled earlier. With 40 %
+        // of its former keys, it should have 40 % of the sample. Accept it if it has over half of that share.
         let is_older = self.node.role == Role::Master
             && different == 0
             && equal > 1
@@ -326,7 +327,8 @@ impl<'a> Candidate<'a> {
         let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
         let (_, witness) = nodes.reach(cluster, witness).ok()?;
         match nodes.in_time(cluster, engine.shares_data(&candidate, &witness)).await.ok()? {
-            // Kvrocks logs expire after some hours, so idle nodes have none to compare. Fall back on the size.
+            // If the two Kvrocks nodes have no log entries to compare, judge by their sizes whether they hold the same
+            // data. Logs expire after some hours without writes.
             None if theirs.lineage.is_none() => {
                 has_size_of(self.probe, &(&theirs).into()).then_some(true)
             }
@@ -334,8 +336,8 @@ impl<'a> Candidate<'a> {
                 if self.node.role == Role::Master
                     && let Some(lineage) = &theirs.lineage =>
             {
-                // A master may have gained keys since its start, so accept it if it has all keys of the node it is
-                // compared with. A mismatch with a replica that was far behind proves nothing.
+                // Accept the server as the shard's master if it has all keys of the other node, even if it has gained
+                // more. If it does not, and the other node was far behind, the result is undecided.
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
@@ -346,9 +348,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the server being checked is a small, replaced master to which late clients have added keys. It must have
-    /// nearly all keys that the node last had, those must be the majority of its keys, and its writes since its start
-    /// must explain the rest.
+    /// Whether the unidentified server is the shard's former master, with some keys added by late clients. It must have
+    /// nearly all of that master's last keys, and its recent writes must explain the few others. Only small databases
+    /// are checked.
     async fn has_kept_its_keys(
         self,
         witness: &Node,

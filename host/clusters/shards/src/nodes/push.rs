@@ -147,8 +147,8 @@ impl Nodes {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
-                    // Do not send the topology to a node that needs a full copy. Whether it has got that copy shows
-                    // only in a probe made before the topology is sent.
+                    // Skip a node that is marked for a full copy. The leader must first probe it to see whether the
+                    // copy has happened, and a new topology would erase the evidence.
                     let text = message!(
                         "cluster-node-has-to-be-resynchronised",
                         "node {addr} has to be resynchronised",
@@ -196,9 +196,9 @@ impl Nodes {
         Ok(pushed)
     }
 
-    /// Fences a replaced master in Redis or Valkey cluster mode. Until gossip tells it of its successor, it accepts
-    /// writes that it later drops. If it has accepted none, that fact is stored at once, because its full copy would
-    /// erase the evidence.
+    /// Blocks the writes of a replaced master in Redis or Valkey cluster mode, which would otherwise accept writes
+    /// until it learns of the failover. If it has accepted none, this stores that nothing was lost, which cannot be
+    /// determined after its full copy.
     async fn depose(&self, cluster_ref: &ClusterRef, cluster: &Cluster, node: &Node) {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
@@ -222,8 +222,8 @@ impl Nodes {
                 cluster.change_node(&node.id, |node| node.shared_up_to = None);
                 Ok(vec![])
             });
-            // A failure of the store is ignored: the only effect is that the leader later reports that writes may be
-            // lost.
+            // Ignore a failure to store that the old master lost no writes. At worst, the leader later warns needlessly
+            // that writes may be lost.
             let _ = cleared.await;
         }
     }
@@ -250,8 +250,8 @@ impl Nodes {
         }
     }
 
-    /// Stores that a newly chosen master has taken over, or fails if its failover was reverted meanwhile. The store
-    /// thus settles the race between takeover and revert, and no node follows a master whose failover was reverted.
+    /// Stores that a newly chosen master has taken over, or fails if the failover was reverted meanwhile. Both outcomes
+    /// are writes to the stored cluster, so only the first succeeds.
     pub(crate) async fn confirm_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -270,8 +270,8 @@ impl Nodes {
         confirmed.await.map(drop)
     }
 
-    /// Sends a topology to a node. If the node has writes that its shard lacks, that fact is stored first, because it
-    /// cannot be detected once the node has the new topology.
+    /// Sends a topology to a node. If the node has writes that its master lacks, that is stored first: detecting them
+    /// relies on the node's old topology version, which the new one overwrites.
     async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
@@ -292,8 +292,8 @@ impl Nodes {
             )));
         }
         let door = self.door(&desired.cluster);
-        // Replicas of a migration's source that are barred from the cluster's elections stay barred until the migration
-        // ends.
+        // Keep automatic failover disabled on the replicas of a migration's source until the migration ends, because a
+        // new master would not know which slots are half moved.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
@@ -311,8 +311,8 @@ impl Nodes {
             self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
             return Ok(Pushed::Changed);
         }
-        // Fence the former master, which may still be accepting writes. Skip that if it has a newer topology version:
-        // it may refuse the one that is sent and keep serving.
+        // Block the former master's writes until it gets the new topology. Skip that if its own topology version is
+        // newer than Portolan's: it may then refuse the new topology, and must keep serving.
         if node.version_ahead.is_none() {
             // A failure to block the former master's writes is ignored: the writes that it accepts meanwhile are
             // counted afterwards.
@@ -340,8 +340,8 @@ impl Nodes {
             )
             .await?;
         }
-        // Recount the writes that only this node has: if the new master did not answer before, this is the first chance
-        // to compare their logs.
+        // Report any unreplicated writes of this former master that the first count missed. Its log may only now have
+        // been compared with the new master's.
         let index = desired.cluster.find_node(node.id.as_str())?.0;
         if let Some(event) =
             recounted_strays(index, &node.addr, last.writes, strayed.writes + taken)
@@ -378,9 +378,9 @@ impl Nodes {
             }
             note().await?;
         }
-        // A migration may bar the node from the cluster's failover elections while another task lifts an earlier bar.
-        // So the stored flag is set after each bar, and the bar is lifted again after the flag is cleared. No
-        // interleaving then leaves a bar that the store does not know.
+        // The order matters: disable the node's elections before storing `is_kept_from_elections`, and enable them
+        // again after clearing that flag. Then a race between two tasks cannot leave elections disabled without the
+        // flag.
         let bar = async || {
             self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))
         };
@@ -411,8 +411,8 @@ impl Nodes {
         let has_started =
             strayed.sequence == 1 || node.synced_at == 0 || node.shared_up_to.is_some();
         if drops_them && writes == 1 && has_started && kind == EngineKind::Kvrocks {
-            // A single extra log entry is no client write: a Kvrocks node that compares replication histories writes
-            // one entry at each start.
+            // Do not report a node that is only one log entry ahead of its master. Some Kvrocks servers write one entry
+            // of their own at each start.
             return Ok(());
         }
         let what = match node.synced_at {
@@ -440,15 +440,15 @@ impl Nodes {
             let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
                 return Ok(vec![]);
             };
-            // A request and the leader may send the topology at the same time, and only the first reports the node's
-            // extra writes.
+            // Skip the report if the node's unreplicated writes are already recorded. An API request and the leader may
+            // both detect them at the same time.
             if now.strayed_at == strayed.sequence && (drops_them || now.needs_resync) {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // A node's extra writes are not reported as lost in two cases: it never had the shard's data, or it is a
-            // Kvrocks master that has handed over. Such a master has acknowledged no write since, so its extra entries
-            // are the rest of a slot import.
+            // Do not report the writes that only this node has as lost if it never had the shard's data. Nor do so for
+            // a Kvrocks master after a planned failover: it acknowledged no such write, and the entries come from an
+            // interrupted slot import.
             let is_import =
                 kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
             if node.synced_at > 0 && !is_import {
@@ -471,8 +471,8 @@ impl Nodes {
         noted.await.map(drop)
     }
 
-    /// Whether a node that becomes a replica by itself drops the writes that its master lacks. That requires both the
-    /// node and its master to compare replication histories. A node that does not answer counts as not comparing them.
+    /// Whether a node, on becoming a replica, automatically discards the writes that its master lacks. Both servers
+    /// must check replication ids when they connect. False if either does not answer.
     async fn drops_writes(&self, cluster: &Cluster, node: &Node) -> bool {
         let compares = async |node: &Node| match self.reach(cluster, node) {
             Ok((engine, access)) => engine.compares_histories(&access).await == Ok(true),

@@ -16,8 +16,8 @@ use super::{Comparison, Link, Nodes};
 use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
 
-/// How long the result of a failover dry run stays valid: the longer of the first duration, and the second duration
-/// multiplied by the number of clusters. With many clusters, dry runs are less frequent.
+/// How long a failover dry run's result stays valid, as `(minimum, time per cluster)`. The validity grows with the
+/// number of clusters, because dry runs then are less frequent.
 const VALID: (Duration, Duration) = (Duration::from_secs(120), Duration::from_millis(200));
 
 /// The result of one member's failover dry run for a cluster, made on new connections.
@@ -29,7 +29,8 @@ pub struct Rehearsal {
     /// The nodes that accepted all commands of the failover dry run.
     answered: Vec<NodeId>,
     pub(crate) blockers: Vec<Blocker>,
-    /// How each replica compares with its master. `None` if no comparison was requested.
+    /// For each replica, the result of checking its replication against its master during the failover dry run. `None`
+    /// if that check was not requested.
     pub(crate) comparisons: Option<Vec<Comparison>>,
 }
 
@@ -181,7 +182,8 @@ impl Nodes {
                 Err(error) => blockers.extend(Blocker::of(node, &error)),
             }
         }
-        // Replicas with the same credentials share one login attempt at each possible master.
+        // Test that each replica could log in to every other node, since any of them may become its master. Cache the
+        // results, so that the same credentials are tried only once per node.
         let mut verdicts: Vec<(NodeAccess, Result<(), NodeError>)> = vec![];
         for (replica, login) in &logins {
             let Some(login) = login else { continue };

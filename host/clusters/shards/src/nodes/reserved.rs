@@ -1,5 +1,5 @@
-//! Keeps the leader's background work from sending a topology to nodes that are in a manual failover on this member.
-//! Doing so would close that failover's connections while clients are waiting.
+//! Keeps the leader's background work away from nodes that are in a manual failover on this member. Sending them a
+//! topology would close the connections that the failover is using, and prolong the clients' wait.
 
 use std::sync::{Arc, Weak};
 

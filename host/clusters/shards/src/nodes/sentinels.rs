@@ -12,8 +12,8 @@ use crate::model::Cluster;
 use crate::probed::ProbeResult;
 use crate::sealed::SENTINEL_CONTEXT;
 
-/// The number of Sentinels assumed necessary for a failover if none reports its quorum. Sentinels are run in threes, so
-/// a single one is a leftover.
+/// The Sentinel quorum to assume if no Sentinel reports its own: a majority of the usual three. A single forgotten
+/// Sentinel thus does not count as being in charge.
 const USUAL_VOTES: u32 = 2;
 /// The most Sentinels that a survey asks, of those that announce themselves.
 const ASKED: usize = 5;

@@ -8,12 +8,14 @@ use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 
-/// Slots that Kvrocks has moved, and that do not have their new owner yet. A handover of the master would lose their keys.
+/// How a Kvrocks master is involved in a finished migration whose new slot owner is not stored yet. A planned failover
+/// at that moment would lose the slots' keys.
 pub(crate) enum UnsettledSlots {
-    /// The master has sent these slots. Fencing it would delete their keys, on its replicas too.
+    /// The master has sent these slots. Blocking its writes takes a new topology, on which Kvrocks would delete the
+    /// sent keys, on the replicas too.
     Sent(SlotRange),
-    /// The master has received these slots from a source that was since replaced, so only the master's process knows
-    /// that they have arrived.
+    /// The master has received these slots, and the master that sent them has since been replaced. The only record of
+    /// their arrival is in this master's memory.
     Arrived(SlotRange),
 }
 
@@ -37,8 +39,8 @@ impl Nodes {
         ours.collect()
     }
 
-    /// The migrated slots whose new owner must be stored before `master` can hand over to a replica. Fails if the
-    /// master does not report whether there are any.
+    /// The slots, if any, that `master` has just sent or received and whose new owner is not stored yet. A planned
+    /// failover must wait for that, or their keys could be lost. Fails if the master cannot be asked.
     pub(crate) async fn unsettled_slots(
         &self,
         cluster_ref: &ClusterRef,

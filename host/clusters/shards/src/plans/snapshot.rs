@@ -16,7 +16,8 @@ use crate::names::ClusterRef;
 pub(crate) struct LoadSample {
     /// The first measurement, by master.
     pub(crate) first: HashMap<NodeId, Statistics>,
-    /// The second measurement, by master; empty if none was needed.
+    /// Each master's load statistics at the second of two readings, for computing rates. Empty if only one reading was
+    /// taken.
     pub(crate) second: HashMap<NodeId, Statistics>,
     /// The time between the two measurements, in seconds.
     pub(crate) seconds: f64,
@@ -116,8 +117,8 @@ fn recent(cluster: &Cluster, job: &Job) -> Option<policy::RecentMove> {
     let ended_at_ms = job.ended_at_ms?;
     Some(policy::RecentMove {
         range: range(job.slots),
-        // The migration's source shard is not stored, so use the current owner of the slots. That is right for a
-        // migration that did not finish.
+        // A migration does not record its source shard, so report the current owner of its slots as the source. That is
+        // exact only if the migration did not finish.
         from_shard: match cluster.owner(job.slots) {
             Some(owner) => cluster.shards[owner].id,
             None => job.target,

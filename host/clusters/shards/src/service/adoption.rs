@@ -51,7 +51,8 @@ impl Provisioner {
                      you adopt it"))
             })
         };
-        // Do not detach a node that the others have forgotten: it may belong to another cluster by now.
+        // Send no commands to nodes that the adopted topology no longer lists: they may belong to another cluster by
+        // now.
         let (cluster_ref, _, after) = self.commit_change(namespace, name, adopt).await?;
         Ok(self.nodes.push_to_all(&cluster_ref, &after, false).await)
     }
@@ -82,7 +83,8 @@ impl Provisioner {
     pub(super) async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
         let seen = self.nodes.probe_all(cluster).await;
         let candidates = cluster.nodes().zip(&seen).filter_map(|((_, node), seen)| {
-            // Skip replicas whose replication Portolan has stopped: their topology does not name their master.
+            // Do not read the topology from a replica whose replication Portolan has stopped. Portolan stopped it by
+            // giving it an altered topology that does not name its master.
             let probe = seen.as_ref().ok().filter(|probe| !probe.is_held)?;
             let version = match probe.cluster_state {
                 ClusterState::At(version) => version,

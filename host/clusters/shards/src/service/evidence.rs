@@ -21,9 +21,9 @@ const PATIENCE: Duration = Duration::from_secs(6);
 const DISK_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Inventory {
-    /// A recent failover dry run of each cluster, if one exists or can be made on the spot. With `afresh`, dry runs
-    /// that found a problem are repeated, and so are all others if the clusters have few nodes. With `compares`, each
-    /// includes a comparison of the replicas with their masters.
+    /// Returns a recent failover dry run for each cluster, and runs missing ones up to a limit on the number of nodes.
+    /// `afresh` repeats the runs that found a problem, or all runs if there are few nodes. `compares` adds a check of
+    /// each replica against its master.
     pub async fn rehearsals(
         &self,
         clusters: &[(&ClusterRef, &Cluster)],

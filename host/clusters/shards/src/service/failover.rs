@@ -232,8 +232,8 @@ impl Failovers {
         Ok((replica.id.clone(), pushed))
     }
 
-    /// In a replica set, turns the probe of each replica that could not take over into an error. Returns the reason for
-    /// one of those replicas.
+    /// In a replica set, excludes the replicas that could not take over from the choice of a new master, by replacing
+    /// their probe results with errors. Returns the reason for one of them.
     async fn pass_over_blocked(
         &self,
         cluster: &Cluster,
@@ -320,7 +320,8 @@ impl Failover<'_> {
     }
 
     /// Promotes the replica, whose sequence number is `sequence`, in `cluster`, and returns the events. `had` is `None`
-    /// if the replica has all writes, and otherwise holds the old master's sequence number, if known.
+    /// for a lossless failover. Otherwise it is `Some` of the old master's last sequence number, which may itself be
+    /// unknown.
     pub(super) fn promote(
         self,
         cluster: &mut Cluster,
@@ -329,7 +330,8 @@ impl Failover<'_> {
     ) -> Result<Vec<NewEvent>, ShardsError> {
         cluster.promote(self.index, &self.replica.id, Some(sequence))?;
         if had.is_none() && cluster.uses_gossip() {
-            // In a lossless handover the old master keeps all data, so it is a failover candidate at once.
+            // Mark the old master as synced right away, so that it can be promoted again: after a lossless failover it
+            // has all the data.
             cluster.change_node(&self.master.id, |node| node.has_synced = true);
         }
         let (given_up, lost) =
@@ -395,15 +397,15 @@ impl Failover<'_> {
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
             let desired = nodes.desired(self.cluster_ref, &after).await;
-            // A failed forced takeover is ignored: sending the topology afterwards tries a regular takeover and reports
-            // its error.
+            // Ignore a failure of the forced takeover. Sending the topology, which comes next, also tells the replica
+            // to take over, and reports any error.
             let _ = nodes.door(&after).take_over(self.replica, &desired.topology).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
 
-    /// Checks that the replica has taken over, and otherwise reverts the failover. A node of a sharded Kvrocks cluster
-    /// needs no check: it takes over as soon as it gets its topology.
+    /// Returns `pushed` if the replica has become the master. Otherwise it reverts the failover and returns an error.
+    /// In a sharded Kvrocks cluster nothing is checked, because a node takes over as soon as it gets its topology.
     pub(super) async fn has_taken_over(
         self,
         pushed: PushReport,
@@ -466,7 +468,7 @@ impl Failover<'_> {
             return Ok(pushed);
         }
         if !uses_gossip {
-            // Sending the topology to the old master lets it accept writes again.
+            // The failover was reverted, so send the old master the topology that lets it accept writes again.
             self.failovers
                 .nodes
                 .push_to(self.cluster_ref, &after, false, |it| it.id == self.master.id)
@@ -584,7 +586,8 @@ fn chosen<'a>(
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let best = candidate(shard, views, None);
     let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
-    // Choose by preference first: all replicas that keep up with a live master end with the same data.
+    // While the master is alive, choose among its connected replicas by preference rather than by offset. The failover
+    // waits for the chosen one to catch up anyway.
     let close = shard.copies().filter(|(node, probe)| {
         master_answers && probe.is_linked && node.outage.is_none() && !is_barred(node, probe, views)
     });

@@ -26,8 +26,8 @@ impl Failover<'_> {
             ClusterMode::Sharded => {
                 door.pause(master, request.pause_timeout()).await.map(|()| true)
             }
-            // A replica set needs no separate pause, because fencing its master already pauses writes. That pause must
-            // outlast this request, in case the master misses its demotion.
+            // In a replica set, send no pause command here: the write block that is applied later does the pausing.
+            // That block must outlast this request, in case the command that demotes the master gets lost.
             ClusterMode::ReplicaSet => {
                 can_fence = self.prepare_fence().await?;
                 Ok(false)
@@ -110,8 +110,8 @@ impl Failover<'_> {
         self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await
     }
 
-    /// Fences the master, waits for the replica, and returns the cluster with the new master. After an error, the old
-    /// master has its slots back.
+    /// Blocks the master's writes, waits for the replica to catch up, and returns the cluster with the replica as the
+    /// master. On an error, the old master accepts writes again.
     async fn fence_and_switch(self, before: &Probe) -> Result<Cluster, ShardsError> {
         let Self { cluster_ref, master, .. } = self;
         let fenced = self.commit(|cluster| {
@@ -142,8 +142,8 @@ impl Failover<'_> {
         );
     }
 
-    /// Completes or aborts the handover that was begun in `fenced`, depending on the result of
-    /// [`Self::fence_and_wait`].
+    /// Promotes the replica if it has caught up according to `waited`, and otherwise aborts the planned failover.
+    /// `fenced` is the cluster as it was stored when the master's writes were blocked.
     pub(super) fn end_handover(
         self,
         cluster: &mut Cluster,
@@ -195,8 +195,8 @@ impl Failover<'_> {
     ) -> Result<(Probe, Probe), ShardsError> {
         let nodes = &self.failovers.nodes;
         let desired = nodes.desired(self.cluster_ref, fenced).await;
-        // A master whose disk is full applies a topology but may answer with an error, so its probe decides whether it
-        // is fenced.
+        // Send the topology that blocks the master's writes, and check the effect by probing. The reply is unreliable:
+        // a master with a full disk applies the topology but may return an error.
         let pushed = nodes.push(self.cluster_ref, &desired, self.master, false).await;
         self.end_import(fenced).await?;
         let is_fenced = |ours: &Probe| {

@@ -217,8 +217,8 @@ async fn switch_roles(
     Ok(())
 }
 
-/// Hands over a batch of masters whose roles Portolan sets by sending topologies. After the first commit, any leader
-/// can complete or abort the handovers.
+/// Runs a batch of planned failovers by blocking the masters' writes and then sending topologies with the new roles.
+/// Once their start is stored, any leader can complete or abort them.
 async fn fence_and_switch(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],

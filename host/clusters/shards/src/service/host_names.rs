@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use futures_util::future::join_all;
 use portolan_engine::{NodeAddr, Peer, Topology};
 
-/// Gives each node of a topology a host name that resolves to that node alone: the name that it announces, or else one
-/// of the `given` addresses. If no given address is a host name, nothing changes.
+/// Replaces node addresses in a topology by host names, taken from the nodes' announcements or from `given`. A name
+/// goes to the single node that it resolves to. If `given` has no host name, nothing changes.
 pub(super) async fn keep_names(topology: &mut Topology, peers: &[Peer], given: &[NodeAddr]) {
     let is_name =
         |addr: &&NodeAddr| addr.host().parse::<IpAddr>().is_err() && addr.host() != "localhost";

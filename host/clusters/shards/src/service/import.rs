@@ -281,7 +281,8 @@ fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, Shards
     )))
 }
 
-/// Why a node cannot be managed at the address that it announces.
+/// Returns the probe's error if it makes the node unusable at its announced address: the node does not answer, or the
+/// password or TLS fails.
 fn absence(seen: &ProbeResult) -> Option<&NodeError> {
     let error = seen.as_ref().err()?;
     (error.is_absence() || matches!(error, NodeError::Password(_) | NodeError::Tls(_)))

@@ -25,7 +25,8 @@ pub(super) struct Admission {
     pub(super) kind: Option<EngineKind>,
     pub(super) mode: ClusterMode,
     pub(super) tls: Option<NodeTls>,
-    /// The master of a replica set. A node that follows it already need not be empty.
+    /// The master of the replica set that is being joined. A new node must be empty, unless it already replicates from
+    /// this master.
     pub(super) master: Option<NodeAddr>,
 }
 
@@ -124,7 +125,8 @@ impl Inspector {
         Ok((kind, nodes))
     }
 
-    /// A node with the credentials of a request. By naming its address, the operator vouches for the process that has sent `probe`.
+    /// Builds the record of a new node, with the credentials from `request`. The server process that answered `probe`
+    /// is trusted as that node, because the operator named its address.
     pub(super) fn new_node(
         &self,
         request: &NewNodes,
@@ -203,8 +205,8 @@ impl Inspector {
         Ok((kind, ExistingNode { id, probe }))
     }
 
-    /// Whether a node is alone in its cluster and owns no slots: it was removed from another cluster while it
-    /// held keys.
+    /// Whether a server's topology lists only itself, with no slots. Portolan leaves a node in that state when it
+    /// removes one that still has keys.
     async fn was_detached(&self, kind: EngineKind, access: &NodeAccess) -> bool {
         let topology = self.nodes.engine_for(kind, ClusterMode::Sharded).topology(access).await;
         topology.is_ok_and(|topology| {
@@ -218,7 +220,7 @@ impl Inspector {
 
 /// The id and the probe result of a server that is about to be added as a node.
 struct ExistingNode {
-    /// The server's id. `None` if the server accepts the id that it is given.
+    /// The server's node id. `None` if the server has no id of its own, so that Portolan assigns one.
     id: Option<NodeId>,
     probe: Probe,
 }
@@ -231,7 +233,7 @@ async fn named_twice(
     let (mut ids, mut sockets) = (HashMap::new(), HashMap::new());
     for (addr, (_, found)) in addrs.iter().zip(found) {
         let by_id = found.id.as_ref().and_then(|id| ids.insert(id, addr));
-        // Compare socket addresses too, because some nodes have no id yet.
+        // Also detect duplicates by their resolved IP address and port, because some servers have no node id yet.
         let by_socket = addr.sockets().await.first().and_then(|at| sockets.insert(*at, addr));
         if let Some(other) = by_id.or(by_socket) {
             return Err(ShardsError::Exists(message!(

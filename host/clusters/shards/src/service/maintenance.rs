@@ -99,9 +99,9 @@ impl Failovers {
         if !force {
             let deadline = Instant::now() + timeout;
             self.wait_until_ready(&cluster_ref, &node.id, deadline).await?;
-            // Mark the node as behind and wait for the leader to clear the mark, which proves that the leader has
-            // probed the node's current process. The leader must know that process before the node can become a master,
-            // and may have missed a restart between two probes.
+            // Make sure that the leader has probed the node before it returns to service: mark it as lagging, and wait
+            // for the leader to clear that mark. The node may have restarted unnoticed, and must not be promoted until
+            // the leader knows.
             let doubted = self.store.update(&cluster_ref, |cluster| {
                 cluster.change_node(&node.id, |node| node.outage = Some(Outage::Behind));
                 Ok(vec![])

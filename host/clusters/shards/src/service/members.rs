@@ -32,8 +32,8 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Loads another master's functions into the master of a new shard, and returns warnings about other differences. A
-    /// failure is no error, because each migration does this again.
+    /// Copies the server-side functions (`FUNCTION LOAD`) of an existing master to a new shard's master, and returns
+    /// warnings about other differences between the two. Failures are ignored, because each migration repeats this.
     async fn equip_new_shard(&self, namespace: &str, name: &str, master: &NodeId) -> Vec<Message> {
         let prepared = async {
             let cluster = self.store.find(namespace, name).await.ok()?.1.document;
@@ -191,8 +191,8 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let change = &change;
         let removing = move |cluster: &mut Cluster| {
-            // Although the cluster is only watched, an operator may add and remove nodes of a replica set. A watched
-            // sharded cluster refuses that, because its nodes follow from the reported topology.
+            // An operator may add and remove nodes of a watch-only replica set. In a watch-only sharded cluster that is
+            // refused, because Portolan reads the node list from the cluster itself.
             if cluster.is_watched && !cluster.mode.is_sharded() {
                 return change(cluster);
             }
@@ -217,7 +217,8 @@ impl Provisioner {
         });
         let detached: Vec<NodeId> = detached.map(|node| node.id.clone()).collect();
         if let Err(error) = self.store.clear_leaving(&cluster_ref, &detached).await {
-            // Only log this failure: the leader will detach the removed nodes again, which is harmless.
+            // Only log a failure to store that the removed nodes were disconnected from the cluster. The leader will
+            // disconnect them again, which is harmless.
             tracing::warn!(%error, cluster = %cluster_ref.cluster, "could not store that removed nodes were detached");
         }
         push.failed.extend(unreached);

@@ -187,8 +187,8 @@ fn still_changing() -> Message {
     )
 }
 
-/// A watch-only copy of a cluster, without the records of what Portolan has set on its nodes or still meant to do
-/// there.
+/// Returns a watch-only copy of a cluster. It drops the pending node removals and the record of the server settings
+/// that Portolan had changed.
 fn watched(managed: &Cluster) -> Cluster {
     if managed.is_restored {
         return Cluster { is_restored: false, ..managed.left_to_others() };

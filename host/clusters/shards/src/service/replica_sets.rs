@@ -115,8 +115,8 @@ pub(super) async fn unknown_replicas_warning(
 ) -> Option<Message> {
     let shard = cluster.probed(seen).next()?;
     let listed = &shard.master()?.1.as_ref().ok()?.replicas;
-    // Compare the number of replicas before their addresses, to avoid a false warning: a node may announce another
-    // address than the stored one. The master also lists a replica that is waiting for its copy.
+    // Do not warn if the master lists no more replicas than Portolan knows. Comparing addresses alone could give a
+    // false warning, because a known replica may announce a different address.
     if listed.len()
         <= shard
             .replicas()
@@ -200,8 +200,8 @@ impl Inspector {
                     let error = engine.rehearse(&access).await.err().unwrap_or(error);
                     return Err(ShardsError::node(&addr)(error));
                 }
-                // A TLS error only leaves the node out: Kvrocks announces its plaintext port even if it replicates over
-                // TLS.
+                // On a TLS error, leave the node out of the import instead of failing. The address may just be the
+                // wrong port: Kvrocks announces its plaintext port even if it replicates over TLS.
                 Err(error @ (NodeError::Unreachable(_) | NodeError::Tls(_))) => {
                     unreached.push(message!(
                         "cluster-left-out-because",
@@ -256,8 +256,8 @@ impl Inspector {
         }
     }
 
-    /// Removes stale identity tags from servers that join a replica set, because with those tags they would count as
-    /// foreign servers. This also lifts their fences, so it is the last step before a valid request is stored.
+    /// Removes the node ids that an earlier Portolan cluster stored on the joining servers, which would make them look
+    /// foreign. This also unblocks their writes, so call it only after the request has been validated.
     pub(super) async fn remove_stale_tags(
         &self,
         cluster: &Cluster,

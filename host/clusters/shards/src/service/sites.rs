@@ -53,7 +53,8 @@ impl<'a> ClusterAtSites<'a> {
         self.after_loss(cluster, &answers, loss).await
     }
 
-    /// Forecasts what [`Self::relocate`] would do.
+    /// Predicts, for each shard, where its master would move if a site were evacuated or restored, and what would
+    /// prevent that. Changes nothing.
     pub async fn forecast(
         self,
         cluster: &Cluster,
@@ -164,8 +165,8 @@ impl<'a> ClusterAtSites<'a> {
         stored.await.map(drop)
     }
 
-    /// Stores for each node the site that its address belongs to, as given by `site_of`. It is used where the operator
-    /// has named no site.
+    /// Stores in each node's `found_at` the site that `site_of` derives from its address. That site applies if the
+    /// operator has assigned none.
     pub async fn locate(
         self,
         site_of: impl Fn(&Node) -> Option<String> + Send + Sync,
@@ -179,8 +180,8 @@ impl<'a> ClusterAtSites<'a> {
         stored.await.map(drop)
     }
 
-    /// Whether a probe shows that the stored master of a shard is ready for writes. No test write is sent, because the
-    /// data check after a restart would count it as a client's write.
+    /// Whether a probe shows that a shard's master is ready for writes. No test write is sent: the leader checks a
+    /// restarted master for data loss by its write counters, which a test write would distort.
     pub async fn is_writable(self, cluster: &Cluster, shard: &Shard) -> bool {
         let Some(master) = shard.master().filter(|_| !shard.is_handing_over()) else {
             return false;
@@ -303,8 +304,8 @@ impl<'a> ClusterAtSites<'a> {
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
-        // Use the latest stored cluster if its version and nodes are those that were probed, so that a concurrent
-        // change by the leader does not cost another probe.
+        // Base the step on the latest stored cluster if its topology version and nodes are unchanged since the probes.
+        // An unrelated write by the leader then causes no conflict and no retry.
         let latest = store.here(self.cluster_ref).await?;
         let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
@@ -366,8 +367,9 @@ impl<'a> ClusterAtSites<'a> {
         join_all(resumed).await;
     }
 
-    /// Sends drains and resumes to the nodes: masters get their new `min-replicas-to-write`, and the affected replicas
-    /// leave or join the cluster's own elections. The leader retries for a node that misses this.
+    /// Updates the servers after nodes were taken out of service or put back. Masters get their new
+    /// `min-replicas-to-write`, and the affected replicas have automatic failover disabled or enabled. The leader
+    /// retries any that fail.
     async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let differs =
@@ -396,7 +398,8 @@ impl<'a> ClusterAtSites<'a> {
         noted.await.map(drop)
     }
 
-    /// Tells a node whether it is barred from elections. Returns its id if it takes part in them again.
+    /// Disables or enables automatic failover on `node`, according to its stored state. Returns the node's id if
+    /// failover was enabled, so that the caller can record that.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
         self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())

@@ -21,7 +21,7 @@ use crate::writer::write;
 use crate::{end, from_environment, seeds, simulate};
 
 const SEEDS: u64 = 10;
-/// The longest stall that must not cause a failover, in milliseconds. `CUT_MS` is the longest such network cut.
+/// The longest time for which a master may hang without causing a failover, in milliseconds.
 pub(crate) const STALL_MS: u64 = 9_900;
 pub(crate) const CUT_MS: u64 = 4_900;
 /// The pause between two faults that the simulation injects.
@@ -32,10 +32,11 @@ const LEAD: u64 = 100;
 /// A deliberately planted defect that the simulation's checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// The group is at the feature level of 0.3.0, which trusts every server that is in no cluster.
+    /// Portolan mistakes a foreign server at a node's address for that node, as release 0.3.0 did, because the group
+    /// runs at that release's feature level.
     TrustsServersWithoutId,
-    /// `failover_after` is set to 3, which switches off the default wait for a stalled master, so that failovers come
-    /// as early as in 0.3.0.
+    /// Portolan fails over too early, as release 0.3.0 did. The test sets `failover_after` explicitly, which disables
+    /// the minimum wait for a stalled master.
     Impatient,
     /// Portolan's topology is forced on the nodes, over the rival's.
     OverrulesRival,

@@ -48,8 +48,8 @@ struct Driver {
     stage: Arc<Stage>,
     random: StdRng,
     defect: Option<Defect>,
-    /// The kind of server that the simulated nodes pretend to be. They cannot gossip or elect masters, so runs with
-    /// Redis inject faults only into migrations and the leader.
+    /// The kind of server that the simulated nodes pretend to be. They cannot run a Redis failover, so runs with Redis
+    /// only disturb migrations and Portolan's Raft leader.
     kind: EngineKind,
     settings: TwinSettings,
     /// How far a replica lags at most, in milliseconds.

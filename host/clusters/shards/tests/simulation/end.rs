@@ -40,8 +40,9 @@ pub(crate) async fn check(stage: &Stage) -> Coverage {
     coverage
 }
 
-/// Does what the error messages of failed migrations advise: migrates another slot away from the same source, which
-/// lifts that source's ban on writes to the earlier slots. Returns the slots whose source has no other slot.
+/// Acts as an operator who follows the advice of a failed migration: migrate any other slot off its source. Kvrocks
+/// blocks writes only to the slots that it sent last, so this unblocks the failed ones. Returns the slots whose source
+/// has no other slot.
 async fn follow_advice(stage: &Stage) -> SlotSet {
     let cluster = stage.stored();
     let mut stuck = SlotSet::default();
@@ -70,7 +71,7 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
             &slots,
             MigrationRequest { target, ..Default::default() },
         );
-        // An error is ignored: the advice for another migration may have requested the same move.
+        // Ignore an error from requesting this move: it may already have been requested for another failed migration.
         let _ = asked.await;
     }
     stuck
@@ -105,8 +106,8 @@ async fn comes_to_rest(stage: &Stage) -> bool {
     true
 }
 
-/// Has the operator accept, as the cluster's nodes, the servers that cannot prove the origin of their data. That is
-/// safe at the end of a run, when no foreign server has a node's address.
+/// Acts as an operator who approves every server that Portolan could not identify as its node. That is safe at the end
+/// of a run, when no foreign server has a node's address.
 async fn adopt_nodes(stage: &Stage) {
     for addr in awaiting_adoption(&stage.shards).await {
         let answer = stage.shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr.as_str()).await;
@@ -114,8 +115,8 @@ async fn adopt_nodes(stage: &Stage) {
     }
 }
 
-/// Fails over to each replica that has kept lost writes, and accepts the other losses. Returns an error if there was
-/// any loss.
+/// Resolves each shard's recorded data loss: promotes the replica that still has the data, or else accepts the loss.
+/// Returns an error if there was any, so that the caller checks again.
 async fn end_losses(stage: &Stage) -> Result<(), String> {
     let mut result = Ok(());
     for (index, shard) in stage.stored().shards.iter().enumerate() {

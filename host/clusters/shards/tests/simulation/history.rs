@@ -50,7 +50,8 @@ pub(crate) struct Reasons {
     pub(crate) diminished: Vec<NodeAddr>,
     /// The shard id of each requested failover that is not answered yet.
     pub(crate) asked: Vec<u64>,
-    /// The shards whose failover request died with its member. A leader may still complete it.
+    /// The shards with a manual failover that was interrupted because the member handling the request was killed. A
+    /// leader may still complete that failover.
     pub(crate) orphaned: BTreeSet<u64>,
 }
 
@@ -82,7 +83,8 @@ pub(crate) struct History {
     pub(crate) changed: Notify,
     /// A planted defect: the events that count lost writes disappear.
     pub(crate) hides_losses: AtomicBool,
-    /// A planted defect: the group is at the feature level of 0.3.0.
+    /// Whether to plant a defect: the group runs at the feature level of release 0.3.0, which does not verify the
+    /// identity of servers.
     pub(crate) lacks_identity: AtomicBool,
     /// Whether one of the three voters is gone.
     pub(crate) lacks_voter: AtomicBool,

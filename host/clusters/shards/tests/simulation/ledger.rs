@@ -27,22 +27,25 @@ use crate::driver::Coverage;
 use crate::stage::{addrs, master};
 use crate::trace::Trace;
 
-/// After this long, even the next leader knows that a master has received a write.
+/// This long after a master receives a write, its stored sequence number includes that write. So even a new leader
+/// would notice the write's loss.
 const KNOWN: Duration = Duration::from_secs(15);
-/// This long after a master's restart, its replicas have either been stopped by the leader or have copied the master.
+/// How long after a master's restart its replicas are at risk of copying it, before the leader has stopped their
+/// replication.
 const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     /// The acknowledged write must still exist at the end of the simulation, or be counted as lost by an event.
     Owed,
-    /// A fault removed the write from its master while a live node held it. It must come back, or be counted as lost.
+    /// The master lost the write in a fault, but another live node still had it. The write must be recovered, or be
+    /// reported as lost.
     Dropped,
-    /// A fault removed the write from its master while a healthy replica held it, and nothing has kept the leader from
-    /// saving it. It must come back.
+    /// The master lost the write in a fault, but a healthy replica still had it and the leader was undisturbed. The
+    /// test fails unless the write is recovered.
     Protected,
-    /// A fault removed the write from its master while a live node held it, but further faults have kept the leader
-    /// from saving it.
+    /// The master lost the write in a fault while another live node had it, but further faults kept the leader from
+    /// reacting. The write need not be recovered.
     Unwatched,
     /// Faults have left no live node with the write.
     Destroyed,
@@ -52,11 +55,12 @@ struct Write {
     key: String,
     slot: SlotRange,
     by: NodeAddr,
-    /// The id of the shard that has the write. `since` is when it got there.
+    /// The id of the shard that currently owns the write's slot.
     shard: u64,
     since: Instant,
     fate: Fate,
-    /// When a fault last removed the write from its master, and whether the leader must notice that.
+    /// Set if a fault made the master lose this write. Holds the time of the last such fault, and whether the leader
+    /// knew enough to be required to report the loss.
     dropped: Option<(Instant, bool)>,
 }
 
@@ -68,7 +72,8 @@ pub(crate) struct Witnesses {
     pub(crate) settled: Vec<NodeAddr>,
 }
 
-/// A `writes-lost` event, and how many more writes it covers.
+/// A `writes-lost` event. `left` is its reported count minus the missing writes that the audit has already matched to
+/// it.
 struct NodeReport {
     shard: u64,
     at: Instant,
@@ -152,8 +157,8 @@ impl Ledger {
                 } else if write.shard != shard.id
                     && [source, master(after, to)].iter().any(|it| write.is_at(&self.twin, it))
                 {
-                    // Attribute the write to the target shard only if one of the two masters has it. Otherwise the
-                    // source has lost it, even if a failed attempt left a copy at a dead node.
+                    // When a write's slot migrates, assign the write to the target shard only if the source's or the
+                    // target's master has it. Otherwise it counts as lost by the source shard.
                     (write.shard, write.since) = (shard.id, Instant::now());
                 }
             }
@@ -196,8 +201,8 @@ impl Ledger {
         }
     }
 
-    /// Records that a fault or a request has hit a shard, or that the leader has died. Writes that are still waiting to
-    /// be recovered are then not guaranteed to come back.
+    /// Records that a fault or a request has hit a shard, or that the leader has died. The test then no longer requires
+    /// recovery of writes that a master had lost shortly before.
     pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>, is_fault: bool) {
         let twin = &self.twin;
         for write in &mut self.writes {
@@ -214,8 +219,8 @@ impl Ledger {
         }
     }
 
-    /// Records the death of a node, which may have been the last holder of writes that a fault removed from their
-    /// master.
+    /// Records the death of a node. Writes that their master had lost, and that only this node still had, are marked as
+    /// destroyed.
     pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
@@ -234,8 +239,8 @@ impl Ledger {
     /// Reads every write as a client does, and accounts for those that are missing.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
-        // Match the latest writes to loss events first: only a later event can cover a write, so those writes have the
-        // fewest options.
+        // Match each missing write to a later `writes-lost` event. Start with the newest writes, because the fewest
+        // events come after them.
         for write in self.writes.iter().rev() {
             let found = self.twin.get(master(cluster, 0), &write.key);
             let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);
@@ -267,7 +272,8 @@ impl Ledger {
         coverage
     }
 
-    /// An error that names these writes, unless there are none.
+    /// Succeeds if `writes` is empty. Otherwise returns a test failure that describes the writes, with `what` saying
+    /// what is wrong with them.
     fn none(&self, writes: Vec<&Write>, what: &str) -> Result<(), String> {
         let describe = |write: &Write| {
             let (Write { key, slot, by, .. }, ms) = (write, self.trace.ms(write.since));

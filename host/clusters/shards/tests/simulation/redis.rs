@@ -54,12 +54,14 @@ impl Scenario {
 /// A deliberately planted defect that the simulation's checks must find. None of them needs a hook in the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// The group is at the feature level of 0.3.0, which trusts every server without a tag.
+    /// Portolan mistakes a foreign server at a node's address for that node, as release 0.3.0 did, because the group
+    /// runs at that release's feature level.
     TrustsUntaggedServers,
     /// `failover_after` is set to 3, which switches off the default wait for a stalled master, so that failovers come
     /// as early as in 0.3.0.
     Impatient,
-    /// The nodes show no sign of the Sentinels.
+    /// The simulated servers hide their Sentinel connections, so Portolan does not notice that Sentinels run the
+    /// failovers.
     SentinelsAreHidden,
     /// No event reaches the operator.
     EventsAreDropped,
@@ -128,7 +130,8 @@ fn no_harm_is_done_to_valkey() {
     run_all(|seed| if seed % 3 == 0 { Release::Valkey8 } else { Release::Valkey9 });
 }
 
-/// In these runs, a foreign server gets the address of a dead master, whose replica then follows it by host name.
+/// A foreign server takes over a dead master's address, and the replica connects to it. Portolan must disconnect the
+/// replica, and must not take their equal data as proof that the server is the master.
 #[test]
 fn a_replica_neither_stays_with_a_stranger_nor_vouches_for_it() {
     for seed in [166, 216, 231, 311, 411, 1_421, 1_766, 2_101, 2_256, 7_971] {

@@ -17,7 +17,8 @@ use crate::stage::{CLUSTER, NAMESPACE, Stage, master};
 use crate::{seeds, simulate};
 
 const SEEDS: u64 = 100;
-/// With this many seeds, each of the [`REASONS`] occurs. With the usual number, all but the last do.
+/// The number of seeds at which the runs produce every failure reason in [`REASONS`]. The default number of seeds
+/// misses the last one, safe mode.
 const MANY_SEEDS: u64 = 1_000;
 const LOST: &str = "east";
 const SITES: [&str; 5] = ["east", "East", "west", "WEST", "north"];
@@ -63,15 +64,16 @@ fn a_forecast_that_overlooks_a_setting_is_detected() {
     }
 }
 
-/// Runs one seed, and compares the forecast with the outcome. `defect` changes the cluster that the forecast sees.
+/// Simulates the loss of a site with one seed, and checks that Portolan predicted the outcome correctly. `defect`
+/// falsifies the input of the prediction, to test that this check can fail.
 async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Result<(), String> {
     let (stage, random) = (&Stage::new(seed, ""), &mut StdRng::seed_from_u64(seed));
     configure(stage, random).await;
     let written = write_and_fall_behind(stage, random);
     let voters_left = pick(random, &[3, 3, 3, 2, 2, 2, 2, 1]);
     let loses_leader = voters_left == 2 && random.random();
-    // If the leader will be lost, wait until it has stored the masters' sequence numbers, because the next leader knows
-    // only those.
+    // If this run kills the Raft leader too, first give it time to store the masters' sequence numbers. The next leader
+    // knows only the stored ones.
     sleep(Duration::from_secs(if loses_leader { 11 } else { 3 })).await;
 
     let before = stage.stored();

@@ -12,7 +12,8 @@ use crate::events::EventKind;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// Within how many probes the replica chosen in a failover must become the master, unless `failover_after` is lower.
+/// For how many probes a replica that was chosen in a failover may fail to take over before the leader gives up on it.
+/// A lower `failover_after` shortens this.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -34,8 +35,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    // Revert the failover only if there is another replica to try. After a revert, the chosen replica resumes
-    // replicating, and could copy an unrelated server at the old master's address.
+    // Revert the failover only if there is another replica to try. A revert is risky: the chosen replica reconnects to
+    // the old master's address, and would copy any server that runs there.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {
@@ -52,7 +53,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether the successor is down, and the master that it should replace still has its slots and reaches the other masters.
+/// Whether a pending failover has become pointless: the replica chosen as the new master is down, while the old master
+/// still has its slots and reaches the other masters.
 fn is_overtaken(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     let old = shard.shard.replaced.as_ref().and_then(|id| shard.node(id));
     let (Some((successor, Err(_))), Some((old, Ok(probe)))) = (shard.master(), old) else {

@@ -15,8 +15,8 @@ use crate::events::EventKind;
 use crate::model::{Cluster, Loss, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// After this many probes without a replication link, a replica counts as having missed data of slots that are being
-/// imported. One probe is not enough: the master may have died between its own probe and the replica's.
+/// While a master imports slots, a replica that is disconnected for this many probes counts as lacking the imported
+/// keys. A single probe could mislead, because the master may have just died.
 const APART: u32 = 2;
 
 /// After this many probes in which a linked replica's data is unlike its master's, the replica needs a full copy:
@@ -30,8 +30,8 @@ enum DataFinding {
     CaughtUp,
     /// The node has lost all its data and starts empty.
     Fresh,
-    /// The node had writes that its master lacks, and has since lost part of its data. Those writes may be in the part
-    /// that remains.
+    /// The node had writes that its master lacks, and has since lost part of its data. It still needs a full copy,
+    /// because it may have kept those writes.
     Shortened,
     /// The node had writes that its master lacks, and has since replaced its data with a copy of the master's.
     Copied,
@@ -80,7 +80,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         };
         plan.cluster.change_node(&node.id, |node| match finding {
             DataFinding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
-            // An emptied master keeps `synced_at`, so that its further writes are counted as lost if it is replaced.
+            // Keep `synced_at` on a master that has lost all its data. Only a node with `synced_at` set has its
+            // unreplicated writes reported as lost after a failover.
             DataFinding::Fresh if node.role == Role::Master => node.has_synced = false,
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
@@ -143,8 +144,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a newly added Kvrocks replica got ahead of all synced replicas before its master died. A replica that was
-/// ahead from the start does not count, because its extra writes did not come from this master.
+/// Whether a newly added Kvrocks replica, not yet marked as synced, received more writes from its dead master than any
+/// synced replica did. It is then the best one to promote. A lead that it had from the start does not count.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -221,7 +222,7 @@ fn finding(
     }
     if probe.cluster_state == ClusterState::Outside {
         let has_less = probe.sequence == 0 || goes_back || was_replaced(node, probe);
-        // Servers that compare replication histories write one entry at start, so sequence 1 means empty.
+        // Treat sequence number 1 as empty: some Kvrocks servers write one log entry of their own at start.
         if node.needs_resync && node.role == Role::Slave && probe.sequence > 1 {
             return has_less.then_some(DataFinding::Shortened);
         }
@@ -276,8 +277,8 @@ mod tests {
         shard.nodes().filter_map(about).collect()
     }
 
-    /// What the probe `old` shows about the data of the first node, in a shard whose second node is the master at
-    /// topology version 2.
+    /// Returns the finding for the first node of a two-node shard, given that node's probe result `old`. The second
+    /// node answers as the master, at topology version 2.
     fn found(cluster: &Cluster, old: ProbeResult, before: Option<u64>) -> Option<DataFinding> {
         let master = says(ClusterState::At(2), Role::Master, 150);
         let first = &cluster.shards[0].nodes[0].id;

@@ -13,7 +13,8 @@ use crate::events::{unknown_amount, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// Records that a master that is being replaced may accept further writes beyond the sequence number `shared`.
+/// Notes on a master that is being replaced that its successor has its writes only up to sequence number `shared`. Any
+/// later writes can then be reported as lost.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -37,8 +38,8 @@ pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> 
     inputs.cluster.uses_gossip() && is_replica
 }
 
-/// Reports the lost writes of former masters that have become replicas. `data::decide` then clears their
-/// `shared_up_to`, in the same probe round.
+/// Reports the writes that former masters accepted after a failover and lost when they became replicas. Each loss is
+/// reported once, because `data::decide` clears the node's record of it (`shared_up_to`) in the same round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;
@@ -86,9 +87,9 @@ fn own_writes(
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
-        // Writes were lost, but cannot be counted: a former master without a parent replication id has made a full
-        // copy, which it needs only if it had unreplicated writes. A later failover sets a parent id again and hides
-        // that evidence.
+        // Report a loss of unknown size if the former master has no previous replication id: it then made a full copy,
+        // which it needs only if it had unreplicated writes. Do so too if another failover has followed, because that
+        // hides the evidence.
         let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
         return (own.parent.is_none() || !is_last).then(unknown_amount);
     }

@@ -64,8 +64,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a replica that may have the most data cannot be promoted yet: it has missed a probe and does not count as
-/// down, it is stalled, or the current probe is the first to show it with the data.
+/// Whether failover should wait for a replica that may have the most data. That replica may have just missed a probe,
+/// may be stalled, or may have only just turned out to be ahead of the others.
 fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
@@ -75,8 +75,8 @@ fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> boo
     })
 }
 
-/// Whether failover should wait for a silent replica that was last seen ahead of the other replicas. Promoting another
-/// replica certainly loses writes, so the wait has the default length even if probes are configured to be fast.
+/// Whether failover should wait for a replica that does not answer but was last seen ahead of the others. Promoting
+/// another replica would lose writes. True only until the replica has been silent for 5 seconds.
 fn is_worth_waiting_for(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Node) -> bool {
     let best = shard.copies().map(|(_, probe)| probe.sequence).max();
     let is_ahead = inputs
@@ -138,8 +138,8 @@ fn replace_absent(
     }
     let is_stranger = matches!(shard.master(), Some((_, Err(NodeError::Stranger(_)))));
     if is_stranger && !cluster.mode.is_sharded() && !probe.is_linked && !probe.is_held {
-        // Promote the replica only after its replication is stopped, so that it cannot first copy the unrelated server
-        // at its master's address.
+        // Do not promote the replica until its replication is stopped. Another server has taken over the master's
+        // address, and the replica could otherwise copy that server's data.
         plan.is_urgent = true;
         return Ok(());
     }
@@ -200,8 +200,8 @@ fn replace_absent(
     Ok(())
 }
 
-/// The end of the failover event's text, if the chosen replica was preferred to an equally current one because it runs
-/// an older server release.
+/// A remark for the failover event, if the promoted replica was chosen for its older server release. Newer releases can
+/// load a full copy from older ones, but not the reverse.
 fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     let release = chosen.release?;
     let equals = shard.copies().filter(|(_, probe)| probe.sequence == chosen.sequence);

@@ -28,8 +28,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         old = old.map_or("nobody", |old| old.addr.as_str())
     );
     plan.events.push((EventKind::Failover, text));
-    // Count lost writes here only if the old master does not answer. One that answers has either handed over without
-    // loss, or has accepted further writes so that its offset says nothing about the failover.
+    // Count lost writes from the old master's last offset only if that master does not answer. If it answers, it either
+    // lost nothing or has accepted more writes since the failover, which its offset would include.
     let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
     let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
     let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
@@ -40,7 +40,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if let Some((_, sequence)) = parent {
         let had = had.map(|had| had.written);
 
-        // An old master that has handed over has all data, so it is a failover candidate at once.
+        // Mark the old master as synced without waiting for further probes: it gave up its role in an orderly switch,
+        // so it has all the data.
         if let Some((old, Ok(probe))) = shard.master()
             && probe.role == Role::Slave
             && (probe.is_linked || probe.sequence == *sequence)
@@ -101,7 +102,8 @@ mod tests {
     use crate::model::samples::cluster;
     use crate::probed::ProbeResult;
 
-    /// The cluster after `follow`, and whether its first shard has a new master. `None` if nothing changes.
+    /// Applies the nodes' own choice of master to a copy of the cluster. Returns the copy and whether its first shard
+    /// has a new master, or `None` if nothing changes.
     fn followed(cluster: &Cluster, seen: &[ProbeResult], views: &Views) -> Option<(Cluster, bool)> {
         let mut after = cluster.clone();
         let is_news = follow(&mut after, cluster.probed(seen).next()?, views).is_some();

@@ -1,7 +1,7 @@
 //! Checks a Kvrocks replica that did not answer while its restarted master was checked.
 //!
-//! A replica that missed the check of its restarted master may have writes that the master lost and no probe saw. It
-//! would keep those writes and skip the same number of new ones, and neither node would notice.
+//! Such a replica may have writes that the master lost in the restart. Kvrocks resumes replication by sequence number,
+//! so the replica would keep those writes and never receive the new ones with the same numbers.
 
 use portolan_engine::{DataUnit, LogComparison, Role};
 use portolan_types::message;
@@ -15,8 +15,8 @@ use crate::probed::ProbedShard;
 /// copy instead.
 const PATIENCE: u32 = 20;
 
-/// Marks for a later log comparison the replicas that were not compared before their restarted master became trusted.
-/// `known` is the master's last known sequence number before the restart.
+/// Schedules a comparison with the restarted master's log for each replica that has not had one yet. `known` is the
+/// master's last known sequence number before the restart.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -40,8 +40,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        // A former master's extra writes may already have been counted from sequence numbers alone. The log comparison
-        // then corrects that count.
+        // A former master's unreplicated writes may already have been reported, estimated from sequence numbers.
+        // Comparing its log with the current master's then corrects that estimate.
         let was_counted = !node.has_synced && node.strayed_at > 0;
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
@@ -74,9 +74,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Marks for a later log comparison the former masters that are about to be demoted while their successor does not
-/// answer. Such a node may have lost writes and accepted others in their place, which its sequence number does not
-/// show.
+/// Schedules a comparison with the new master's log for each former master that is demoted while the new master does
+/// not answer. Sequence numbers alone do not show whether the two logs hold different writes.
 fn expect_former_masters(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     for (node, seen) in shard
         .replicas()

@@ -13,8 +13,8 @@ use crate::model::{Cluster, Node};
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How long after its last write a silent master is kept because a replica still hears from it. Replication runs in its
-/// own thread, so a master that hangs for good may keep pinging its replicas for ever.
+/// A failover is postponed while a replica still hears from the unresponsive master, but at most for this long after
+/// the last replicated write. A hung master may keep pinging its replicas for ever from another thread.
 const HEARD: Duration = Duration::from_secs(30);
 /// For how many seconds after its last contact a Kvrocks replica is taken as evidence that its master is alive, if the
 /// master accepts connections. An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so
@@ -56,8 +56,8 @@ fn may_be_at_work(
             "slots are moving from or to it, and it may be busy with a large key"
         ));
     }
-    // Do not replace a Kvrocks node that is just being promoted: it answers nobody while it stops replicating, and
-    // accepts writes right after. It has no replica yet that could confirm that it is alive.
+    // Give a newly promoted Kvrocks master a few seconds before failing over again. It answers no probes while it shuts
+    // down its replication, and it has no replica yet that could confirm that it is alive.
     let is_taking_over =
         cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
     if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {
@@ -80,7 +80,8 @@ fn may_be_at_work(
     ))
 }
 
-/// Objects to a failover while nothing proves that the master is dead and its [`Patience`] has not run out.
+/// Returns a reason to postpone the failover if the master may only be stalled: nothing proves that it is dead, and it
+/// has not been silent for long enough.
 fn may_be_stalled(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -89,8 +90,8 @@ fn may_be_stalled(
 ) -> Option<Message> {
     let evidence = inputs.evidence(shard);
     let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
-    // Fail over at once if a replica has marked the master as failed and is kept from the cluster's own election only
-    // by a slot migration.
+    // Fail over at once if a replica has marked the master as failed, but Portolan has disabled that replica's own
+    // failover for the duration of a slot migration.
     let is_election_due = shard.answering().any(|(replica, _)| {
         let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
         replica.is_kept_from_elections
@@ -120,8 +121,8 @@ fn is_certain(seen: &ProbeResult) -> bool {
     seen.as_ref().is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
 
-/// For how many whole seconds after its last contact with its master a replica is taken as evidence that the master is
-/// alive. `is_silent` says that the master accepts no connection.
+/// Returns for how many seconds a replica's last contact with its master counts as proof that the master is alive. For
+/// Kvrocks, the limit depends on whether the master accepts no connections (`is_silent`).
 pub(in crate::control) fn heard_for_s(replica: &Probe, is_silent: bool) -> u64 {
     match (&replica.lineage, is_silent) {
         (Some(_), _) => STREAMING_S,
@@ -152,8 +153,8 @@ pub(crate) fn peers_object(
     })
 }
 
-/// Why one replica's gossip view (`peers`) speaks against replacing the master. `is_certain` says that the master is
-/// known to be gone from its address, whatever the view reports.
+/// Returns a reason not to replace the master, based on one replica's `CLUSTER NODES` output (`peers`). With
+/// `is_certain`, the master is known to be gone, so the replica's belief that it is alive is ignored.
 fn objection(
     cluster: &Cluster,
     index: usize,

@@ -89,7 +89,8 @@ fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, prob
     let goal = health.sequence_before(&master.id).unwrap_or(u64::MAX).min(theirs.sequence);
     let limit =
         inputs.cluster.settings.replica_max_lag.unwrap_or_default().of(inputs.cluster.engine);
-    // A replica that is marked as behind returns only at half the lag limit, so that it does not flap.
+    // A replica that is marked as behind keeps that mark until its lag falls to half the limit, so that the mark does
+    // not flap.
     limit.is_some_and(|limit| {
         goal.saturating_sub(probe.sequence) > if was_out { limit / 2 } else { limit }
     })

@@ -37,7 +37,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     );
     plan.promote(shard.index, new, shared, text);
     plan.cluster.confirm_master(&new.id);
-    // If the old master answers, its own writes are counted when it is demoted.
+    // Report lost writes here only if the old master does not answer. Otherwise they are reported when it is demoted.
     let had = health.reading(&old.id).filter(|_| seen.is_err()).map(|it| it.written);
     plan.events.extend(given_up(cluster.engine, shard.index, had, shared).1);
 }
@@ -58,14 +58,15 @@ fn chosen_by_sentinels<'a>(
     })
 }
 
-/// The replica that was promoted outside Portolan, if clients may have moved to it.
+/// The replica that was promoted outside Portolan, if clients probably use it as their master. That is assumed if
+/// Sentinels are present, or if the old master is down or has become a replica.
 fn promoted_replica<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,
     plan: &mut RoundPlan,
 ) -> Option<(&'a Node, &'a Probe)> {
-    // The topology versions since the last failover. A replica that has one of them was told to be a replica, so if it
-    // reports the master role, it was promoted since and is not a former master.
+    // Tell a replica that was promoted from a former master that was never demoted. Only the first has a topology
+    // version from the last failover or later.
     let current = shard.shard.forks.newest()..=inputs.cluster.version;
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master
@@ -87,8 +88,8 @@ fn promoted_replica<'a>(
     has_clients.then_some((new, probe))
 }
 
-/// The node that has taken the master's place in a replica set that Portolan only watches, where nobody demotes a
-/// second master.
+/// The actual master of a watch-only replica set, if it is not the stored one. Several nodes may report the master
+/// role, so this also looks at which one the replicas follow and which has data.
 fn master_in_fact<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,

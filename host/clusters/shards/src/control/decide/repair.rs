@@ -16,8 +16,8 @@ use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been healthy before a replica's own data is replaced by a full copy.
 const STABLE: u32 = 3;
-/// The largest lag, in sequence numbers, at which a Kvrocks replica is resynchronised. A replica that is further behind
-/// catches up first, because it has to overtake its master to get a full copy.
+/// A Kvrocks replica is forced to make a full copy only if it lags by at most this many writes. Portolan forces the
+/// copy by padding the replica's log until it is ahead of the master's, which a larger lag makes too costly.
 const NEAR: u64 = 1_000_000;
 /// The pause between two attempts to resynchronise a node.
 const RESYNC_AGAIN: Duration = Duration::from_secs(20);
@@ -31,7 +31,7 @@ const RECOPY_AGAIN: Duration = Duration::from_secs(3_600);
 pub(in crate::control) enum Repair {
     /// Send the topology to the node. The argument is the node's current cluster state.
     Push(ClusterState),
-    /// Compare the content of the node's topology.
+    /// Read the node's topology and check that it matches the stored one.
     Compare(ClusterState),
     /// Keep the replica from connecting to its master.
     Hold,
@@ -50,7 +50,7 @@ pub(in crate::control) enum Repair {
 enum Need {
     /// The node's topology is outdated: send it the current one.
     Push,
-    /// The node has the right topology version: compare the content.
+    /// The node has the right topology version. Check that its topology also matches the stored one.
     Compare,
     /// The node has a newer topology version, which came from outside Portolan: report that.
     Explain,
@@ -89,7 +89,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     plan.notices.extend(notices);
 }
 
-/// Publishes the same topology under the next version, if a node has differing content or a fence that must be lifted.
+/// Raises the topology version so that the nodes get the stored topology again. That corrects a node whose topology
+/// differs from it, and unblocks a master whose writes are blocked until the next version.
 fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     if !inputs.differing.is_empty() && plan.cluster.version == inputs.cluster.version {
         // Bump the version, because nodes ignore a version that they already have. Forcing the same version on a node
@@ -103,7 +104,8 @@ fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         );
         plan.events.push((EventKind::TopologyPushed, text));
     }
-    // Only a higher topology version lifts the fence of a restarted master whose data has been checked.
+    // Raise the topology version once a restarted master has passed its data check. Its writes were blocked for that
+    // check, and only a higher version unblocks them.
     let is_stuck = |(id, version): (&NodeId, &u64)| {
         *version == plan.cluster.version && !plan.unchecked.contains(id)
     };
@@ -129,8 +131,8 @@ impl Patient<'_> {
         let (holds, id) = (&self.inputs.observation.holds, &self.node.id);
         match (restraint, self.seen) {
             (Restraint::Hold, Ok(probe)) => {
-                // Also stop replication on a replica set's node that has forgotten its role, so that it does not copy
-                // its master as soon as it is made a replica again.
+                // Also disable replication on a replica-set node that has forgotten that it is a replica. The setting
+                // persists, so the node does not copy its master when it is made a replica again.
                 let has_forgotten = !self.shard.cluster.mode.is_sharded()
                     && probe.cluster_state == ClusterState::Outside;
                 ((probe.role == Role::Slave || has_forgotten) && !probe.is_held)
@@ -151,7 +153,8 @@ impl Patient<'_> {
         }
     }
 
-    /// The first repair command that the node needs, among the kinds of command that `care` allows.
+    /// The next repair command to send to the node, if any. `care` limits which commands are allowed in the node's
+    /// state.
     fn follow_up(self, care: Care) -> Option<Repair> {
         let Self { inputs, shard, node, seen } = self;
         let probe = seen.as_ref().ok().filter(|_| care >= Care::Topology)?;
@@ -237,8 +240,8 @@ fn need(
             }
         }
         ClusterState::At(_) if compare || is_odd => Need::Compare,
-        // Also send the topology if the node reports the cluster as down: it may be looking for a master at an old
-        // address.
+        // One reason to resend the topology is that the node reports the cluster as down. That happens when it looks
+        // for a master at an outdated address.
         ClusterState::Gossip
             if compare || is_odd || !was_pushed || probe.is_cluster_down && !probe.is_held =>
         {

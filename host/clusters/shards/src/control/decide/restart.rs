@@ -27,8 +27,8 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// If a replica is ahead of its restarted master by this many log entries or more, they are not counted as lost writes:
-/// they are padding that a replica logs in order to get a full copy.
+/// A replica's lead of this many log entries or more over its restarted master is not reported as lost writes. Such a
+/// lead is filler that Portolan writes to a Kvrocks replica to force a full copy.
 const PADDING: u64 = 50_000;
 
 /// The leader's decision about a restarted master that may have lost data. The first variant that applies is chosen.
@@ -39,7 +39,7 @@ enum Verdict<'a> {
     Wait,
     /// Fail over: a replica has more data than the restarted master, and has not copied that master yet.
     Replace,
-    /// The master has lost data, and this replica, which is down, may have it.
+    /// The master has lost data. Wait for the given replica, which is down but may still have that data.
     AwaitKeeper(&'a Node, Amount),
     /// The master has lost data that no failover can bring back.
     Lost(Amount),
@@ -59,8 +59,8 @@ struct Restart<'a> {
     lost: Option<Amount>,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
-    /// The replicas that have data that the master lacks, but cannot replace it because they have received other writes
-    /// since.
+    /// The replicas that prove that the master lost data in its restart, because they still have it. They cannot be
+    /// promoted, because their data has since been mixed with other writes.
     witnesses: Vec<ReplicaAhead<'a>>,
 }
 
@@ -69,8 +69,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     plan.cluster.shards[shard.index].loss.take_if(|loss| loss.is_accepted);
-    // Check a newly promoted master whose data has shrunk: a full copy from the old master may have overwritten it just
-    // before its promotion.
+    // Also check a newly promoted master for data loss if its data has shrunk. Just before its promotion, it may have
+    // made a full copy of an old master that had lost data.
     let was_overwritten = inputs.health.sequence_before(&master.id) > Some(probe.sequence)
         && lost_since_takeover(shard, probe).is_some();
     if inputs.health.is_trusted(&master.id, probe) && !was_overwritten {
@@ -145,7 +145,8 @@ impl<'a> Restart<'a> {
             .and_then(|known| lost_since(known, probe, restarted(inputs, shard)))
             .max(lost_since_takeover(shard, probe));
         let replica_ahead = |replica| replica_ahead(inputs, shard, (probe, known), replica);
-        // If the master has lost data, any replica that is ahead of it counts, even one that never finished syncing.
+        // If the master has lost data, consider promoting any replica that has more data, even one that never finished
+        // syncing.
         let has_more = |theirs: &Probe| {
             lost.is_some()
                 && match &theirs.lineage {
@@ -162,8 +163,8 @@ impl<'a> Restart<'a> {
             })
             .filter_map(replica_ahead)
             .partition(|it| it.probe.is_linked);
-        // A replica with writes that its shard lacks cannot take over, but still shows what the restarted master has
-        // lost.
+        // A replica that is marked for a full copy cannot be promoted. But if it has writes that came from this master
+        // before its restart, it proves that the master has lost them.
         let is_news = lost.is_some() || shard.shard.loss.is_none();
         let strayed = shard.answering().filter(|(node, _)| {
             is_news && node.needs_resync && has_its_writes(inputs, shard, node)
@@ -196,21 +197,23 @@ impl<'a> Restart<'a> {
     fn missing(&self) -> Option<Amount> {
         let seen_now = self.witnesses.iter().map(|it| it.missing).chain(self.lost).max();
         match self.probe.lineage {
-            // With Redis and Valkey, prefer the loss that was recorded first: clients may have deleted keys since.
+            // With Redis and Valkey, report the size of the loss as it was first measured. A fresh comparison of key
+            // counts would be distorted by keys that clients have deleted since.
             Some(_) => self.earlier_loss().or(seen_now),
             None => self.earlier_loss().max(seen_now),
         }
     }
 
-    /// The master's data loss as first recorded, while a replica still had the data. It is remembered because the
-    /// master's new writes can mask the loss.
+    /// The stored size of the master's data loss, if a replica still had the lost data when it was stored. Measuring
+    /// again could give too little, because the master's new writes fill the gap.
     fn earlier_loss(&self) -> Option<Amount> {
         let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
         Some((loss.count, loss.unit))
     }
 
-    /// A replica that is down, had the data, and will not be overwritten when it returns. That requires a Redis or
-    /// Valkey master, which can withhold full copies, or a Kvrocks replica whose replication was stopped in time.
+    /// A replica that is down, may have the data that the master lost, and will not copy the master when it returns. A
+    /// Redis or Valkey master ensures that by withholding full copies. A Kvrocks replica must have had its replication
+    /// stopped before it went down.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {
@@ -224,8 +227,8 @@ impl<'a> Restart<'a> {
         found.filter(|_| self.inputs.is_upgraded).map(|(node, _)| node)
     }
 
-    /// Accepts the restarted master's data as the shard's data, and marks Kvrocks replicas that may differ for a
-    /// resync.
+    /// Accepts the restarted master's data as the shard's data. Kvrocks replicas whose data may differ from the
+    /// master's are marked for a full copy.
     fn trust(&self, plan: &mut RoundPlan) {
         let Self { inputs, shard, probe, .. } = *self;
         plan.trusted.push((self.master.id.clone(), probe.into()));
@@ -295,7 +298,8 @@ pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &
     }
 }
 
-/// Whether a replica that may have the data is about to answer.
+/// Whether the check of a restarted master should wait for a replica. That is so if a replica may have more data, and
+/// is loading, briefly unreachable or not yet configured.
 pub(in crate::control) fn awaits_replica(
     health: &ProbeHistory,
     shard: ProbedShard<'_>,
@@ -306,8 +310,8 @@ pub(in crate::control) fn awaits_replica(
         |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
     shard.replicas().any(|(node, seen)| match seen {
         _ if node.needs_resync => false,
-        // Wait for a stopped replica that is ahead of the master but has missed the last failover: it must get the
-        // current topology first.
+        // Postpone the check of the master for a replica whose replication is paused, that is ahead of the master, and
+        // that has missed the last failover. It must get the current topology first.
         Ok(probe)
             if probe.is_held && probe.sequence > master.sequence && has_missed_failover(probe) =>
         {
@@ -316,8 +320,8 @@ pub(in crate::control) fn awaits_replica(
         _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !health.is_down(&node.id),
-        // Wait for a replica that has forgotten its role: it must first be made a replica again, with its replication
-        // stopped.
+        // Postpone the check of the master for a replica that has forgotten that it is one. It must first be configured
+        // as a replica again, with replication paused so that it keeps its data.
         Ok(probe) => {
             !shard.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
         }

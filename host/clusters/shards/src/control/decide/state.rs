@@ -19,7 +19,7 @@ pub(super) enum NodeState {
     /// Sentinels decide the node's role, and the stored topology agrees with them.
     Delegated,
 
-    /// A master with the shard's data.
+    /// A healthy master whose data is trusted. This is the normal state of a master.
     Serving,
     /// A newly chosen master that has not been seen in that role yet.
     TakingOver,
@@ -30,9 +30,11 @@ pub(super) enum NodeState {
     /// A master that stays although it has lost data, until an operator decides.
     Diminished,
 
-    /// A replica whose master may be copied.
+    /// A replica that may replicate freely, because its master's data is trusted. This is the normal state of a
+    /// replica.
     Following,
-    /// A replica with data that its master may have lost, or that might copy another server at its master's address.
+    /// A replica that must stay disconnected to protect its data. Its master may have lost data, or another server may
+    /// run at the master's address.
     Keeper,
     /// A replica that must wait: too little is known about its master, or its log has to be compared with the master's
     /// first.
@@ -50,7 +52,8 @@ pub(super) enum MasterData {
     Sound,
     /// The master may have less data than its replicas, at present or when it returns.
     InDoubt,
-    /// The master does not answer the leader, but no majority of voters finds it down, and nothing suggests a restart.
+    /// The master is presumed to be alive with its data intact. The leader cannot reach it, but no majority of voters
+    /// finds it down, and nothing suggests a restart.
     Elsewhere,
     Unknown,
 }
@@ -129,8 +132,8 @@ impl NodeState {
         data: MasterData,
         plan: &RoundPlan,
     ) -> Self {
-        // In cluster mode, a master without a topology serves no clients, so it cannot be `Diminished`, the state of a
-        // master that keeps serving.
+        // The state `Diminished` is for a master that has lost data but keeps serving clients. It does not apply in
+        // cluster mode to a master without a topology, which cannot serve any.
         let can_serve =
             probe.cluster_state != ClusterState::Outside || !shard.cluster.mode.is_sharded();
         match data {
@@ -145,8 +148,8 @@ impl NodeState {
     fn of_replica(node: &Node, probe: &Probe, master: MasterData) -> Self {
         let may_follow =
             probe.is_linked || matches!(master, MasterData::Sound | MasterData::Elsewhere);
-        // A replica that awaits a log comparison must wait: if it is ahead of its master, it would get a full copy
-        // before it is compared.
+        // Keep a replica waiting until its log has been compared with its master's. If it reconnected first, a full
+        // copy could erase the writes that the comparison looks for.
         if !may_follow || node.compare_from.is_some() {
             Self::Waiting
         } else if probe.role == Role::Master {

@@ -404,7 +404,8 @@ fn a_restarted_redis_master_is_judged_by_the_data_it_has_loaded() {
     assert!(is_replaced(Some(999), lineage("new", 50, Some(800))));
     assert!(is_replaced(Some(999), lineage("new", 49, Some(999))));
 
-    // The replica has got 100 bytes since the last probe.
+    // The replica's offset has grown by 100 bytes since the last probe. The master stays only if its append-only file
+    // accounts for them.
     let stays = |grown: u64, writes| {
         !is_replaced_after(Some(999), lineage("new", 50, Some(999 + grown)), 100, writes)
     };

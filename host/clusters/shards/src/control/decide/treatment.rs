@@ -7,9 +7,9 @@
 //! | `Withhold` | not possible | delays full copies for decades |
 //! | `Fence` | gives up its slots, or follows a master that does not exist | pauses its writes; in cluster mode, waits for replicas |
 //!
-//! The tables omit three restrictions. A replaced master's writes are blocked when it is sent the topology that demotes
-//! it, because API requests send topologies too. `is_kept_from_elections` and `is_volatile` follow from what an
-//! operator or a migration has stored, not from a node's state.
+//! Three restrictions are applied elsewhere. A replaced master's writes are blocked by the code that sends topologies,
+//! which API requests use too. `is_kept_from_elections` and `is_volatile` are set by operators and migrations, whatever
+//! the node's state.
 
 use portolan_engine::{ClusterMode, EngineKind};
 
@@ -26,13 +26,12 @@ pub(super) enum Restraint {
     Fence,
 }
 
-/// Which repair commands the leader may send to a node, after restricting its replication or writes as needed. Each
-/// variant also allows the commands of the variants before it.
+/// How far the leader may go in repairing a node. Each level also allows the commands of the levels before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
     /// The node gets no command, apart from those that restrict its replication or writes.
     Nothing,
-    /// The node gets its topology, but any restrictions on its replication or writes stay.
+    /// The leader may send the node the cluster's topology, but must not unblock its replication or writes.
     Topology,
     /// The restrictions on the node's replication and writes are lifted.
     Release,
@@ -40,7 +39,8 @@ pub(super) enum Care {
     Copy,
 }
 
-/// The restrictions on replication and writes to impose on a node, in order, and the level of repairs that may follow.
+/// What the leader does with a node in a given state: the blocks on replication or writes to apply, in order, and which
+/// repair commands are allowed afterwards.
 pub(super) type Treatment = (&'static [Restraint], Care);
 
 pub(super) fn of(kind: EngineKind, mode: ClusterMode, state: NodeState) -> Treatment {
@@ -85,8 +85,9 @@ fn of_redis_set(state: NodeState) -> Treatment {
     }
 }
 
-/// The restrictions and repairs for each state of a node in a Redis or Valkey cluster. In cluster mode a master accepts
-/// no writes in its first two seconds, so a restarted master needs no write block while its data is checked.
+/// Returns which blocks to apply to a Redis or Valkey cluster node in `state`, and which repairs are allowed. A
+/// restarted master needs no write block during its data check, because it refuses writes for its first two seconds
+/// anyway.
 #[rustfmt::skip]
 fn of_redis_cluster(state: NodeState) -> Treatment {
     use NodeState::*;

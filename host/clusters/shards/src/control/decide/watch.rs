@@ -15,7 +15,7 @@ use super::{
 use crate::model::Cluster;
 use crate::probed::ProbedShard;
 
-/// The replicas that Portolan would promote now, by the id of their shard.
+/// For each shard id in a watch-only cluster, the replica that Portolan would promote if it managed the cluster.
 pub(in crate::control) type Successors = BTreeMap<u64, NodeAddr>;
 
 pub(in crate::control) fn decide(inputs: &RoundInputs<'_>) -> (RoundPlan, Successors) {
@@ -64,8 +64,8 @@ fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     Some(node.addr.clone())
 }
 
-/// Removes the record of a data loss that an operator has accepted, and clears `needs_resync` on a Redis or Valkey
-/// replica that was given a full copy outside Portolan.
+/// Clears two warnings of a watch-only shard once they are resolved: a data loss that an operator has accepted, and the
+/// `needs_resync` flag of a Redis or Valkey replica that has had a full copy.
 fn forget_mended(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(_))) = shard.master() else {
         return;

@@ -1,4 +1,5 @@
-//! A node's answer about its data, as the leader remembers it.
+//! The part of a probe result that the leader remembers to detect data loss: the node's sequence number, process id and
+//! replication history.
 
 use portolan_engine::{Lineage, Probe};
 

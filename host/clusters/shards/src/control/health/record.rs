@@ -22,8 +22,8 @@ fn is_deposed(node: &Node, probe: &Probe) -> bool {
 }
 
 impl ProbeHistory {
-    /// Restores the replication position in the probes of replicas that were restarted from their files and have not
-    /// been linked since.
+    /// Fills in the replication id and offset that a replica forgot in a restart, using its last probe result from
+    /// before. This edits `seen`, and applies until the replica reconnects.
     pub(in crate::control) fn restore_positions(
         &mut self,
         cluster: &Cluster,
@@ -78,7 +78,8 @@ impl ProbeHistory {
         }
     }
 
-    /// Counts one extra missed probe, in addition to the miss that the round is about to record.
+    /// Records that a node has also missed the extra probe that overlapped this round's regular probe. The regular miss
+    /// is recorded separately.
     pub(in crate::control) fn record_further_miss(&mut self, id: &NodeId) {
         self.nodes.entry(id.clone()).or_default().misses.count += 1;
     }
@@ -152,8 +153,8 @@ impl ProbeHistory {
             health.has_only_ended &= probe.is_cluster_down;
             return;
         }
-        // In cluster mode, even a master that has handed over may have unreplicated writes: it accepts writes for a
-        // moment after the handover is stored.
+        // In cluster mode, warn about lost writes even after a planned failover: the old master keeps accepting writes
+        // for a moment after that failover is stored.
         let may_have_written = !health.has_only_ended
             || shard.cluster.uses_gossip() && shard.shard.has_handed_over(node);
         if is_restarted && !is_leading && !health.was_replica && may_have_written {
@@ -168,8 +169,8 @@ impl ProbeHistory {
         health.has_only_ended = is_leading;
     }
 
-    /// The event that reports lost writes if a successor made a full copy of its restarted master between its last
-    /// probe as a replica and its takeover.
+    /// Builds a `writes-lost` event if the new master overwrote its data just before its promotion, with a full copy
+    /// from an old master that had restarted with less data.
     fn loss_by_late_copy(
         &self,
         shard: ProbedShard<'_>,
@@ -183,12 +184,13 @@ impl ProbeHistory {
             && self.was_replica(&node.id)
             && self.is_trusted(&node.id, probe)
             && !shard.shard.has_handed_over(old);
-        // A replica that has forgotten its replication position starts a new history without a full copy, so a new id
-        // proves nothing.
+        // A new replication id normally shows a full copy. That does not hold for a replica that forgot its replication
+        // position in a restart, so report nothing for it.
         if known.sequence <= 1 || self.of(&node.id, |it| it.has_restored_position) {
             return None;
         }
-        // Two failovers between two probes also leave no replication id in common, but they never lower the offset.
+        // Infer a full copy only if the replication ids are unrelated and the offset has fallen. Unrelated ids alone
+        // can also result from two failovers between two probes.
         let copied_up_to = is.parent.as_ref().map_or(probe.sequence, |(_, at)| *at);
         (is_successor && was.keys > 0 && !was.is_related_to(is) && copied_up_to < known.written)
             .then(|| {
@@ -229,8 +231,8 @@ impl ProbeHistory {
         if node.role == Role::Master {
             health.as_master = Some((probe.into(), slots.clone()));
         }
-        // Forget a running resynchronisation when the node restarts. Its completion is detected by the disappearance of
-        // a marker, and a restart can remove that marker too.
+        // If the node has restarted, forget its full copy in progress. The restart can remove the marker whose absence
+        // signals completion, so the copy would wrongly look complete.
         health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.has_restored_position = health.before_restart.is_some();

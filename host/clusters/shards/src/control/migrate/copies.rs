@@ -56,7 +56,8 @@ impl Migrator<'_> {
         let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
             return (next, vec![]);
         };
-        // In a Redis or Valkey cluster, the keys have already left the source at this point.
+        // Only a Kvrocks source still has the migrated keys as a fallback. A Redis or Valkey source has already deleted
+        // them.
         let source_has_keys = !cluster.uses_gossip();
         if source_has_keys && shard.loss.as_ref().is_some_and(|loss| loss.kept_by.is_some()) {
             let reason = message!(
@@ -80,8 +81,8 @@ impl Migrator<'_> {
         }
         let goal = match seen {
             Ok(probe) => probe.sequence,
-            // The migration's target master does not answer, so `has_synced` must tell which replicas have the keys:
-            // the leader has cleared it on those that missed part of the import.
+            // The target master does not answer, so rely on the stored `has_synced` flags to tell whether one of its
+            // replicas has the migrated keys. A replica that missed part of the import has lost that flag.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
                 let reason = message!(
                     "cluster-target-no-replica-keys",

@@ -27,13 +27,14 @@ pub(super) enum NextStep {
         /// Whether the migration's source master saves its topology to disk. That must be switched off during the
         /// migration.
         persists: bool,
-        /// The server process of the migration's target master. `None` while some members run a release that cannot
-        /// store it.
+        /// The target master's node id, process id and sequence number, stored to detect its restart during the
+        /// migration. `None` while some members are too old to store them.
         receiver: Option<ImportProcess>,
     },
     /// Set the migration to this state.
     State(JobState),
-    /// All slots have arrived, but their new owner forbids writes to this range.
+    /// All slots have arrived, but the Kvrocks target still refuses writes to this range, because it once sent the
+    /// range away. That ban must be lifted next.
     WriteForbidden(SlotRange),
     /// The migration continues; this is its progress.
     Progress(Migration),
@@ -44,8 +45,8 @@ pub(super) enum NextStep {
     Conflicts(u64),
     /// This attempt of the migration has failed, for this reason.
     Retry(Message),
-    /// Retry the migration after moving one other slot away from its source shard and back. Until then the source
-    /// master refuses to send the slots again.
+    /// Retry the migration after moving another slot out of the source shard and back. Kvrocks refuses to resend the
+    /// slots that it sent last, and the detour makes it forget them.
     RetryAfter(Detour, Message),
     /// The migration has failed, and no further attempt can help.
     GiveUp(Message),
@@ -154,8 +155,8 @@ impl Migrator<'_> {
         {
             return NextStep::Wait(reason);
         }
-        // A Kvrocks master that has sent the slots forbids writes to them even after the migration fails. Lift that ban
-        // by moving another slot away and back, even if no further attempt follows.
+        // A Kvrocks master refuses writes to the slots that it sent last, even if the migration failed. Move another
+        // slot away and back so that it forgets them, even if no further attempt follows.
         if let NextStep::Retry(reason) = &next
             && job.state == JobState::Running
             && !cluster.uses_gossip()
@@ -290,8 +291,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// Looks for slots that the source has sent to `holder` although no topology records that. Either they were
-    /// migrated by hand, or they have since come back together with other slots.
+    /// Decides the next step when the source reports that it has already sent the slots to `holder`, although the
+    /// topology does not show that. The slots may have been migrated by hand, or the source's report may be outdated.
     async fn look_for_keys(
         &self,
         cluster: &Cluster,
@@ -308,8 +309,8 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // The node that received the slots serves them, so record its shard as their owner and continue the
-                // migration from there.
+                // `holder` already serves the slots. Record its shard as their owner, so that the migration continues
+                // from that shard.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
@@ -347,15 +348,16 @@ impl Migrator<'_> {
         let (status, is_silent) =
             match self.nodes.door(cluster).poll_migration(&ends.transfer).await {
                 Ok(status) => (status, None),
-                // The migration's source master has restarted without its topology. It may have sent the keys
-                // nevertheless.
+                // The source master has restarted and lost its topology, so it cannot report on the migration. Do not
+                // retry yet, because the keys may have arrived.
                 Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
                 Err(NodeError::Refused(reason)) => {
                     return NextStep::Retry(message!("{source}: {reason}"));
                 }
                 Err(error) => (None, Some(error)),
             };
-        // A replica that has replaced the migration's source master may report an earlier migration of the same slots.
+        // Ignore the reported status if the source master was replaced. The new master's status may describe an earlier
+        // migration of the same slots.
         let is_same = job.source.as_ref().is_none_or(|id| *id == ends.transfer.source_id);
         let ours = match status.filter(|status| is_same && status.slots == ends.transfer.slots) {
             Some(status) if self.is_at_target(cluster, job, ends, &status.destination).await => {
@@ -409,9 +411,8 @@ impl Migrator<'_> {
 
     /// Whether the keys that the node `holder` has received are on the current master of the target shard.
     ///
-    /// The keys are there if `holder` was the master when it received them, because a replica that has replaced it
-    /// since has them too. If `holder` was replaced before they arrived and did not know it yet, only `holder` has
-    /// them. If it was restarted since, it may have lost them.
+    /// That is so if `holder` was the master when the keys arrived, because it replicated them to any successor. It is
+    /// not so if `holder` had already been replaced, or has restarted since.
     async fn is_at_target(
         &self,
         cluster: &Cluster,
@@ -431,7 +432,7 @@ impl Migrator<'_> {
             return is_master;
         };
         if job.receiver.as_ref().is_some_and(|it| it.id == *holder && it.process != probe.process) {
-            // The node that received the migrated keys was restarted, and no probe shows whether the last keys had
+            // Treat the keys as missing if the node that received them has restarted: the last of them may not have
             // reached its disk.
             return false;
         }
@@ -484,8 +485,8 @@ impl Migrator<'_> {
         let engine = self.nodes.engine(cluster);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
-            // If the migration's target is unreachable, the migration counts as done: a restart clears the target's ban
-            // on writes to the slots.
+            // The last step checks that the target accepts writes to the slots. Skip it if the target is unreachable: a
+            // Kvrocks ban on such writes does not survive a restart.
             Ok(None) | Err(NodeError::Unreachable(_)) => done,
             Err(error) => NextStep::Wait(message!("{addr} {error}", addr = access.addr)),
         }
@@ -508,8 +509,8 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
             "the migration has failed: its target {target} {error}"
         )
     })?;
-    // Between attempts, trust the target's record of a finished import only if the source still blocks writes to the
-    // slots. A source that has forgotten the attempt accepts writes again, and the target lacks those.
+    // Between two attempts of a migration, believe the target's report of a finished import only if the source still
+    // blocks writes to the slots. Otherwise the source may have newer writes that the target lacks.
     let is_current = job.state.is_under_way()
         || arrival == Arrival::Remembered
             && job.started_at_ms.is_some()

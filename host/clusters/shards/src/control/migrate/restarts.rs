@@ -1,8 +1,8 @@
 //! What a migration does about masters that were restarted or replaced.
 //!
-//! A restarted master may have lost data, so no slots move from or to it until the rounds have checked it. If both ends
-//! of a Kvrocks migration forget an attempt, the target may have served the slots for a moment. The source keeps the
-//! slots, and the next attempt overwrites their keys at the target, so an event counts the writes that may be lost.
+//! A restarted master may have lost data, so no slots move from or to it until the leader has checked its data. If both
+//! the source and the target of a Kvrocks migration restart, the outcome is unknown and the migration is repeated. That
+//! overwrites any writes that the target accepted for the slots, so an event reports them as possibly lost.
 
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
@@ -19,7 +19,8 @@ use crate::migration::{ImportProcess, Job, Migrations};
 use crate::model::{Cluster, Node};
 
 impl Migrator<'_> {
-    /// The reason to wait if the master of a shard was restarted and is not checked yet.
+    /// Returns why a migration must wait, if the shard's master is new or has restarted and the leader has not yet
+    /// checked it for data loss.
     pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
@@ -85,14 +86,14 @@ impl Migrator<'_> {
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
-            // A failure is ignored: if the replica is elected anyway, the keys that clients write again are counted as
-            // conflicts.
+            // Ignore a failure to disable the replica's automatic failover. At worst it is promoted during the
+            // migration, and keys that then exist at both shards are reported as conflicts.
             let _ = self.nodes.keep_from_elections(self.cluster_ref, cluster, replica, true).await;
         }
     }
 
-    /// The current process and sequence number of the master of a migration's target shard. `None` if the master does
-    /// not answer, if the cluster uses gossip, or if some members are too old to store these values.
+    /// The process id and sequence number of a Kvrocks migration's target master, for detecting its restart later.
+    /// `None` for Redis and Valkey, if the master does not answer, or if some members are too old to store them.
     pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<ImportProcess> {
         let is_needed = !cluster.uses_gossip() && self.store.is_upgraded();
         let master = cluster.shards[index].master().filter(|_| is_needed)?;
@@ -129,9 +130,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// Checks the target masters of migration attempts that the source master has forgotten. If a target was restarted
-    /// or replaced too, an event counts the writes that it may have acknowledged. Returns whether the migration queue
-    /// has changed.
+    /// Reports possibly lost writes for migration attempts whose outcome is unknown because both the source and the
+    /// target master were restarted or replaced. Returns whether the migration queue has changed.
     pub(super) async fn settle_attempts(
         &self,
         cluster: &Cluster,
@@ -146,8 +146,8 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
-            // Wait until the leader has checked the data of the migration's restarted target master: if it came back
-            // empty, a replica that has the acknowledged writes may still replace it.
+            // Do not count lost writes until the leader has checked the restarted target master. If it came back empty,
+            // it may yet be replaced by a replica whose sequence number shows those writes.
             if is.sequence <= was.sequence
                 && is.process != was.process
                 && self.unchecked(cluster, to).await.is_some()

@@ -19,7 +19,8 @@ use crate::events::{EventKind, NewEvent};
 use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Node};
 
-/// How long a migration's source master may be left without a topology while the target master does not answer.
+/// How long to wait for a migration's target to say whether the slots have arrived. Meanwhile a restarted or replaced
+/// source gets no topology, so that both cannot serve the slots.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Migrator<'_> {
@@ -39,7 +40,8 @@ impl Migrator<'_> {
                 let _ = self.nodes.door(cluster).abort_import(transfer).await;
                 message!("cluster-target-still-importing", "its target {target} is still importing")
             }
-            // Do not wait for a target whose process has exited: it serves nothing and will not remember the import.
+            // Wait for an unresponsive target to report whether the slots have arrived, unless its process has exited.
+            // After a restart it would no longer know.
             Err(error)
                 if self.is_withheld(cluster, job).await && !engine.has_ended(target).await =>
             {
@@ -64,8 +66,8 @@ impl Migrator<'_> {
         (since.elapsed() < PATIENCE).then_some(reason)
     }
 
-    /// Whether the source of a migration was restarted or replaced, so that it is kept without a topology until the
-    /// outcome is known.
+    /// Whether a migration's source master was restarted or replaced. Such a master is sent no topology until it is
+    /// known whether the slots have reached the target.
     async fn is_withheld(&self, cluster: &Cluster, job: &Job) -> bool {
         let Some(source) = source(cluster, job) else {
             return false;
@@ -79,9 +81,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// The event that warns of lost writes if slots have arrived while their source may still have accepted writes to
-    /// them. That happens if the source could not be kept from persisting its topology, or missed the target's last
-    /// answer.
+    /// Builds an event that warns of lost writes if the slots have reached the target but the source does not remember
+    /// sending them. The source may then have kept accepting writes to those slots.
     pub(super) async fn was_forgotten(
         &self,
         cluster: &Cluster,
@@ -111,11 +112,10 @@ impl Migrator<'_> {
         Some((EventKind::Conflict, text))
     }
 
-    /// The node that sent the slots which are about to get their new owner, if it has become a replica meanwhile.
+    /// The master that sent a just-finished migration's slots, if it has been demoted to a replica since.
     ///
-    /// A Kvrocks master that sent slots and was then demoted needs a full copy. It deletes the slots' keys when it gets
-    /// its next topology, and those local deletions cannot be told from replicated writes. They put its sequence number
-    /// ahead of its master's for good, so it seems to have writes that it lacks.
+    /// Such a Kvrocks node needs a full copy. It deletes the migrated keys locally when it gets its next topology.
+    /// Those deletions advance its sequence number, so replication would skip as many of its master's writes.
     pub(super) async fn demoted_sender<'a>(
         &self,
         cluster: &'a Cluster,

@@ -11,17 +11,18 @@ use portolan_types::{Message, message};
 use crate::migration::Job;
 use crate::model::{Cluster, ShardTraits};
 
-/// A slot that is sent to another shard and back, to make a Kvrocks node accept writes to other slots again.
+/// A round trip of one slot to another shard. A Kvrocks node refuses writes to the slots that it sent away last, and
+/// sending another slot ends that ban.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) slot: SlotRange,
-    /// The id of the shard to which the slot is sent temporarily. `back` is the id of the shard to which it returns.
+    /// The id of the shard that holds the slot during its round trip.
     pub(super) there: u64,
     pub(super) back: u64,
 }
 
-/// Picks a slot to move from the shard at `index` to another shard and back, which lifts a Kvrocks ban on writes to
-/// other slots. `None` if the shard has no other slot, or the cluster no other shard.
+/// Picks a slot to move from the shard at `index` to another shard and back. Kvrocks refuses writes only to the slots
+/// that it sent last, so this makes `forbidden` writable again. `None` if there is no other slot or no other shard.
 pub(super) fn detour(
     cluster: &Cluster,
     job: &Job,

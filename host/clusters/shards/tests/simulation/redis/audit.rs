@@ -1,8 +1,8 @@
 //! Accounts for the acknowledged writes once a cluster has come to rest.
 //!
-//! Replication is asynchronous and most servers persist little, so faults do lose writes. Portolan counts bytes or
-//! keys, and those counts are not compared with the writes here. But a later event of the write's shard must warn the
-//! operator: `writes-lost`, a failover that nobody requested, or the restart of a master.
+//! Faults may lose writes, because replication is asynchronous. The audit requires only that each lost write is
+//! followed by a warning event for its shard: `writes-lost`, an automatic failover, or a master's restart. It does not
+//! check the amounts that the events report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -59,7 +59,8 @@ pub(super) fn no_loss_is_silent(stage: &RedisStage) -> Result<(), String> {
     for (owner, write) in missing(stage) {
         let first_owner =
             stage.servers().iter().position(|it| *it == write.by).unwrap() / stage.layout.per_shard;
-        // If the write's slot was migrated, accept an event of any shard, because the write may have passed through it.
+        // A lost write must be followed by a warning event about its shard. If its slot was migrated, an event about
+        // any shard will do, because the write may have been lost at any of them.
         let shards =
             match stage.journal.jobs().iter().any(|job| job.slots.overlaps(slot_of(&write))) {
                 true => BTreeSet::from_iter(0..stage.layout.shards),

@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::stage::{RedisStage, up_to_ms};
 
-/// The hash tags of the clients that run on machines of their own. The tags' slots are spread over three shards.
+/// One hash tag for each simulated client that runs on a machine of its own. The client uses it in its keys. The tags
+/// map to slots of three different shards.
 pub(super) const TAGS: [&str; 4] = ["a", "b", "c", "d"];
 const MOST_PAUSE_MS: u64 = 600;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -95,7 +96,8 @@ impl Writer {
         Some(node.addr.clone())
     }
 
-    /// Connects to a node. Clients avoid foreign servers, because what they would do to one is not Portolan's fault.
+    /// Connects to a node. Returns `None` if the server is not part of the cluster: the test checks that such servers
+    /// stay untouched, so its own clients must not write to them.
     async fn connect(&mut self, addr: &NodeAddr) -> Option<Client> {
         let RedisStage { world, layout, .. } = &*self.stage;
         let mut connection =

@@ -173,7 +173,8 @@ impl Driver<'_> {
         let (server, world) = (one_of(&mut self.random, &servers), &self.stage.world);
         let fault = self.faults.remove(&server);
         if let Some(Fault::Displaced(ip)) = fault {
-            // A node with a host name returns at a new IP address, and the foreign server stays where it is.
+            // To end the fault, bring the displaced node back. If nodes use host names, it gets a new IP address, so
+            // the foreign server that took its old one need not move.
             let back_to = (!self.stage.layout.is_named).then_some(ip);
             self.stranger
                 .iter()

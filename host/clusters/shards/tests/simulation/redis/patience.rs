@@ -17,7 +17,8 @@ use crate::stage::{CLUSTER, NAMESPACE};
 
 const FAULTS: usize = 4;
 
-/// The least time between two faults. Portolan can tell them apart only if it has got an answer in between.
+/// The minimum time between two injected faults. It lets a probe succeed in between, so that Portolan does not see them
+/// as one long outage.
 const CALM: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {

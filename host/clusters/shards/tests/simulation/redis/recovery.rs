@@ -17,7 +17,8 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 const HANDS_OFF: Duration = Duration::from_secs(8);
 /// How often a migration is resumed before it is cancelled.
 const RESUMED: usize = 3;
-/// How many checks in a row must find the cluster recovered.
+/// After the injected faults end, this many consecutive polls must find the cluster healthy before it counts as
+/// recovered.
 const IN_A_ROW: usize = 3;
 /// The settings with which Portolan restricts a node's replication or writes, with their defaults.
 const RESTRAINTS: [(&str, &str); 4] = [
@@ -51,8 +52,7 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
     true
 }
 
-/// Has the operator accept, as nodes, the servers that Portolan treats as foreign but that are in fact the cluster's
-/// own.
+/// Acts as an operator who approves each of the cluster's own servers that Portolan could not identify.
 pub(super) async fn adopt_nodes(stage: &RedisStage) {
     let shards = stage.shards();
     for addr in awaiting_adoption(&shards).await {
@@ -64,8 +64,8 @@ pub(super) async fn adopt_nodes(stage: &RedisStage) {
     }
 }
 
-/// Fails over to each replica that has kept lost writes, and accepts the other losses. Errors are ignored, because the
-/// caller tries again.
+/// Resolves each shard's recorded data loss: promotes the replica that still has the data, or else accepts the loss.
+/// Errors are ignored, because the caller tries again.
 async fn end_losses(stage: &RedisStage) {
     for (index, shard) in stage.journal.cluster().shards.iter().enumerate() {
         let Some(loss) = &shard.loss else {
@@ -78,14 +78,14 @@ async fn end_losses(stage: &RedisStage) {
     }
 }
 
-/// Resumes or cancels the paused and failed migrations.
+/// Resumes each paused or failed migration, or cancels it if it has already been resumed `RESUMED` times.
 async fn end_jobs(stage: &RedisStage, resumed: &mut Vec<u64>) {
     for job in stage.journal.jobs() {
         if matches!(job.state, JobState::Paused | JobState::Failed) {
             let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
             let action = if often { JobAction::Cancel } else { JobAction::Resume };
             resumed.push(job.id);
-            // An error is ignored: the migration may have changed its state just now.
+            // Ignore an error from resuming or cancelling the migration: its state may just have changed.
             let _ =
                 stage.shards().migrator.change_migration(NAMESPACE, CLUSTER, job.id, action).await;
         }
@@ -112,8 +112,8 @@ fn is_whole(stage: &RedisStage) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that a node has its stored role, its link and its original settings. The error is the end of a sentence about
-/// the node.
+/// Checks that a node has its stored role, is connected to `master` if it is a replica, and has no setting left over
+/// from Portolan's blocks. The error completes a sentence that starts with the node's name.
 fn is_in_place(
     stage: &RedisStage,
     cluster: &Cluster,

@@ -176,7 +176,8 @@ async fn forget_one(stage: &RedisStage, sentinels: &[ServerId]) -> Result<(), St
     let old = stage.master(0).unwrap();
     stage.trace.note(format!("{old} is killed"));
     stage.world.kill(old);
-    // An import from a Sentinel carries its `down-after-milliseconds` over, as a number of probes.
+    // Wait longer for the failover if `failover_after` is set. Importing a replica set from a Sentinel derives that
+    // setting from `down-after-milliseconds`.
     let probes = stage.journal.cluster().settings.failover_after.unwrap_or(0);
     sleep(REPLACING + Duration::from_secs(probes.into())).await;
     let new = stage.master(0).filter(|it| *it != old && stage.world.view(*it).is_master);

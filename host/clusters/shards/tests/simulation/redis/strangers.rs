@@ -15,8 +15,8 @@ use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
-/// The only command that a foreign server may receive. Portolan sends it to any server that is loading its data at the
-/// address of a master that has just exited.
+/// The only command that Portolan may send to a server that is not its own. When a master has just exited, Portolan
+/// pauses writes on whatever is loading at its address, since a loading server cannot be identified.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
 pub(super) struct Stranger {
@@ -72,8 +72,8 @@ impl Stranger {
     }
 }
 
-/// The foreign server has accepted as many writes as it has keys, which makes it look like a master that has come back
-/// empty.
+/// All of the foreign server's keys were written since its start. So it resembles a master that restarted empty and was
+/// then filled by clients.
 #[test]
 fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     simulate(async {

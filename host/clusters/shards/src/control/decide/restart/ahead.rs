@@ -21,8 +21,8 @@ pub(super) struct ReplicaAhead<'a> {
     pub(super) shared: u64,
 }
 
-/// Whether the logs show that a replica diverged from its master only after the last failover. Then the replica's extra
-/// writes came from this master, and the replica lacks no earlier write.
+/// Whether the writes that only this replica has came from the current master, not from an earlier one. That is so if
+/// the two logs agree beyond the point of the last failover.
 pub(super) fn has_its_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -31,7 +31,8 @@ pub(super) fn has_its_writes(
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
     let compared = inputs.evidence(shard).comparison(node);
-    // If the master was empty when last probed, only a replica can show what the master has lost.
+    // If the master was empty at its last probe, accept a divergence at any point in the logs. Its own probes then show
+    // no loss, so the replica is the only evidence.
     let known = shard.shard.master().and_then(|it| inputs.health.reading(&it.id));
     let was_empty = known.is_some_and(|it| it.sequence <= 1) && !node.needs_resync;
     matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at || was_empty)
@@ -50,8 +51,8 @@ pub(super) fn lost_since(
     }
 }
 
-/// How many writes a Kvrocks master has lost of those it had when it was promoted. A new leader may have no later
-/// sequence number of the master to compare with.
+/// How far a Kvrocks master's sequence number has fallen below the one stored at its promotion. This detects lost
+/// writes even after a change of Raft leader, when no more recent sequence number may be known.
 pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
     let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
     (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
@@ -82,8 +83,8 @@ pub(super) fn replica_ahead<'a>(
 ) -> Option<ReplicaAhead<'a>> {
     let (missing, shared) = match restarted(inputs, shard).zip(probe.lineage.as_ref()) {
         Some((restarted, theirs)) => {
-            // A master that was restarted in the replica role keeps the replication id of its snapshot, so its offset
-            // can be compared directly.
+            // If the master came back from its restart configured as a replica, it still has its old replication id.
+            // Its offset can then be compared directly with this replica's.
             let is_same = !inputs.cluster.mode.is_sharded()
                 && master.role == Role::Slave
                 && restarted.now.id == theirs.id;
@@ -96,7 +97,8 @@ pub(super) fn replica_ahead<'a>(
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
         None => {
-            // Until a replica has caught up after a failover, its extra writes may come from the previous master.
+            // A replica's lead proves that this master lost writes only if the replica has synced since the last
+            // failover. Otherwise the lead may consist of the previous master's writes.
             let is_current = node.synced_at >= shard.shard.forks.newest()
                 || shard.shard.replaced.is_none()
                 || shard.shard.has_handed_over(node)
@@ -107,8 +109,8 @@ pub(super) fn replica_ahead<'a>(
                 return None;
             }
             match inputs.evidence(shard).comparison(node) {
-                // Tolerate a small lead: servers that compare replication histories log an entry of their own at each
-                // start.
+                // Ignore a replica that is only a few log entries ahead of the master: some Kvrocks servers log an
+                // entry of their own at each start.
                 Some(LogComparison::Contained) if ahead <= OWN_ENTRIES => return None,
                 None if ahead <= OWN_ENTRIES && known.is_none() => return None,
                 Some(LogComparison::Diverged { shared, missing }) => {

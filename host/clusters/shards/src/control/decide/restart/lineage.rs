@@ -59,8 +59,8 @@ impl Restarted<'_> {
             }
             None => return None,
             Some(retained) if retained > 0 && retained >= known.written => return None,
-            // Pings also advance the offset, so a lower offset alone proves no loss. A snapshot that was saved at
-            // shutdown has all writes.
+            // An offset that is lower than before the restart does not prove a loss, because pings advance the offset
+            // too. Require missing keys or unsaved writes as well.
             Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
             Some(retained) if was.unsaved > 0 && was.keys > 0 => {
                 (known.written.saturating_sub(retained), DataUnit::Bytes)
@@ -84,7 +84,8 @@ impl Restarted<'_> {
             return None;
         }
         let Some((known, was)) = self.known.and_then(|it| Some((it, it.lineage.as_ref()?))) else {
-            // The master has loaded a snapshot from before the failover that the replica has followed.
+            // Detect whether the master has restarted from a snapshot that is older than the last failover. The keys
+            // that only the replica has then count as lost.
             let forks = self.now.parent.as_ref().zip(theirs.parent.as_ref());
             let went_back =
                 forks.is_some_and(|(ours, theirs)| ours.0 == theirs.0 && ours.1 < theirs.1);
@@ -95,16 +96,16 @@ impl Restarted<'_> {
             None if has_all && compared.is_some() && self.lost().is_none() => {
                 self.proven_loss(known, replica, compared?)
             }
-            // Key counts prove no loss after a slot migration: the sending master logs the deletion of migrated keys
-            // before its replicas receive it.
+            // After a slot migration, a master with fewer keys than its replica need not have lost any. It may have
+            // deleted the migrated keys before the replica received those deletions.
             None if self.has_migrated && self.now.log_growth(was) > Some(0) => {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, DataUnit::Bytes)))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
-            // The replica is outdated, so keys that only it has may have been deleted since. Count them as lost only if
-            // the master has lost over half of its keys.
+            // This replica is outdated, so its surplus keys may have been deleted on purpose. Count them as lost only
+            // on strong evidence: the master has under half the keys that it had before its restart.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
             Some(retained) if sequence > retained => {
@@ -115,7 +116,7 @@ impl Restarted<'_> {
         }
     }
 
-    /// How many bytes of writes the master has taken since its start, at least.
+    /// A lower bound for the bytes that clients have written to the master since its restart.
     pub(super) fn taken(self) -> u64 {
         self.activity().writes.saturating_mul(SHORTEST_WRITE)
     }
@@ -124,8 +125,8 @@ impl Restarted<'_> {
         self.since_start.unwrap_or_default()
     }
 
-    /// Counts the replica's keys that are missing or different on the master, beyond what the master's new writes
-    /// explain.
+    /// Counts the keys that the restarted master has certainly lost. Those are the keys of `replica` that are missing
+    /// or different on the master, minus those that writes since the restart can explain.
     fn proven_loss(
         self,
         known: &DataReading,
@@ -140,8 +141,9 @@ impl Restarted<'_> {
         let vanished = absent.saturating_sub(dropped_keys);
         let streamed = replica.written().saturating_sub(known.sequence);
         let is_short = self.grown(known).is_none_or(|grown| grown < streamed);
-        // Two things can look like a loss. Pub/Sub messages are replicated but not logged, so they make a complete
-        // append-only file look short. And a deletion that has reached no replica looks like a lost key.
+        // Rule out two false alarms. Pub/Sub messages are replicated but not written to the append-only file, which
+        // makes the file look truncated. And a key that the master deleted just before its restart may still exist on
+        // the replica.
         let publishes = compared.replayed.is_none_or(|it| it.messages > 0);
         let deletes = self.has_migrated || compared.replayed.is_none_or(|it| it.removals > 0);
         let changed = match is_short && (!publishes || wide_writes == 0) {
@@ -158,30 +160,32 @@ impl Restarted<'_> {
         self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
-    /// Whether the master's append-only file has grown by all bytes that a replica has received since the last probe
-    /// before the master's restart.
+    /// Whether the restarted master's append-only file holds everything that it sent to `replica`. Since the last probe
+    /// before the restart, the file must have grown as much as the replica's offset.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
         };
         let streamed = replica.written().saturating_sub(known.sequence);
-        // A new leader may compare with an old stored offset, so allow for many pings that an idle master has sent
-        // since.
+        // Treat the master as idle if the replica's offset grew only by pings. There may be many, because a new leader
+        // starts from an offset that was stored long ago.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
-        // The file size includes a truncated last command, so the only gap that is tolerated is exactly one ping.
+        // The file may have grown less than the replica's offset only by the size of exactly one ping, which is not
+        // logged. Any other shortfall may be a truncated command.
         let is_covered = since_start.dropped_keys == 0
             && [0, PING_BYTES].contains(&streamed.saturating_sub(grown));
         since_start.writes == 0 && (was_idle || is_covered)
     }
 
-    /// Up to which offset the master has the history with the replication id `id`. `None` if the master has loaded an
-    /// append-only file.
+    /// The offset up to which the restarted master's snapshot contains the replication stream `id`. `None` if the
+    /// master loaded an append-only file, which records no offset.
     fn retained(self, id: &str) -> Option<u64> {
         let parent = self.now.parent.as_ref().filter(|(parent, _)| parent == id);
         (!self.now.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
     }
 
-    /// How many keys the master lacks. Keys with a time to live count only if the master has loaded nothing.
+    /// How many fewer keys the restarted master has than `other`. Keys with a time to live may have expired, so they
+    /// count only if the master started empty, without a data file.
     fn fewer_keys(self, other: &Lineage) -> u64 {
         match self.now.keys == 0 && !self.now.is_logged && self.now.parent.is_none() {
             true => other.keys,

@@ -90,8 +90,8 @@ pub(super) fn replace(
     plan.promote(index, best.node, best.probe.sequence, text);
     plan.events.extend(lost);
     match &probe.lineage {
-        // Writes that the old master has accepted since its restart are counted when it is told to follow its
-        // successor.
+        // The old master may have accepted writes since its restart. They are reported as lost later, when the old
+        // master is demoted.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
             // Mark replicas for a full copy unless their replication was stopped in time: they may have copied the
@@ -99,8 +99,8 @@ pub(super) fn replace(
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
-                // If the successor never finished syncing, another replica's log may differ from the successor's: one
-                // may have its writes from before the master's restart and the other from after it.
+                // If the new master never finished syncing, schedule a log comparison for the other replicas. The same
+                // sequence numbers may stand for different writes, made before and after the old master's restart.
                 let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
@@ -118,8 +118,8 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Mark the old master's data as diverged, so that its writes are blocked when it next gets a topology. Any
-            // further writes would be lost without being counted.
+            // Flag the old master, so that its writes are blocked when it is next sent a topology. Writes that it
+            // accepted after this point would be lost and missing from the reported count.
             if inputs.is_upgraded {
                 plan.cluster.doubt_history(&master.id, 0, true);
             }
@@ -129,8 +129,8 @@ pub(super) fn replace(
     }
 }
 
-/// Leaves a restarted master in place without trusting it, so that the replica `keeper` keeps its data until an
-/// operator decides.
+/// Handles a restarted master that has lost data but cannot be replaced. The loss is recorded, and the replica
+/// `keeper`, which still has the data, stays disconnected until an operator decides.
 pub(super) fn refuse(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -166,8 +166,8 @@ pub(super) fn refuse(
     plan.notices.push((EventKind::FailoverRefused, text));
 }
 
-/// The event that counts the writes that a restarted master in cluster mode has accepted since its start. The master
-/// drops them as soon as it learns of its successor.
+/// Builds the `writes-lost` event for the writes that a replaced master in cluster mode accepted after its restart.
+/// `None` if there were none. The master discards them when it learns of its successor.
 pub(crate) fn taken_since_start(index: usize, master: &Node, writes: u64) -> Option<NewEvent> {
     let cause = message!(
         "cluster-took-after-came-back",
