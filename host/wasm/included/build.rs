@@ -142,7 +142,8 @@ fn outline(component: &[u8]) -> Option<Vec<u8>> {
     for section in sections(component)? {
         match section.id {
             IMPORTS | EXPORTS => outline.extend(section.whole),
-            // The compiler puts the manifest into the core module.
+            // Search the nested core module for the plugin's manifest, because the compiler puts that custom section
+            // there.
             CORE_MODULE => {
                 let mut inner = sections(section.content)?;
                 inner.retain(|it| it.id == CUSTOM && it.content.starts_with(MANIFEST));

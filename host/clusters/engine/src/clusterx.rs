@@ -17,8 +17,8 @@ use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
 /// Timeout for comparing a node's log with its master's. It is short because the node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
-/// Timeout for comparing the logs once the node takes no more writes. It is longer, because a failed comparison makes
-/// the reported loss wrong.
+/// Timeout for comparing a node's write-ahead log with its master's once the node takes no more writes. It is generous,
+/// because without the comparison the reported number of lost writes may be wrong.
 const COMPARE_AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// Options for pushing a topology to a node.
@@ -39,7 +39,8 @@ pub(crate) struct Applied {
     pub(crate) sequence: u64,
 }
 
-/// Two primitives that send a topology to a node, and the [`Engine`] operations that are built on them.
+/// Sends topologies to nodes in the manner of Kvrocks' `CLUSTERX` command. An engine implements `set_nodes` and
+/// `replace_topology`, and the provided methods build on these two.
 #[async_trait]
 pub(crate) trait Clusterx: Engine {
     /// Gives a node its id and a topology, and reads the node's replication state in the same request.
@@ -60,8 +61,8 @@ pub(crate) trait Clusterx: Engine {
         is_held: bool,
     ) -> Result<(), NodeError>;
 
-    /// An upper bound on the writes that a master has taken since a restart in which it forgot its topology. In cluster
-    /// mode, such a node takes no writes.
+    /// An upper bound on the writes that a master has accepted since it restarted and forgot its topology. The default
+    /// is 0, because in cluster mode a node without a topology refuses writes.
     async fn taken_outside(&self, _: &NodeAccess, _: &Probe) -> u64 {
         0
     }
@@ -108,8 +109,9 @@ pub(crate) trait Clusterx: Engine {
         let mode = PushMode { force, is_held: before.is_held || is_last_copy };
         let applied = self.set_nodes(node, id, topology, mode).await;
         let after = match applied {
-            // The node may have applied the topology, and only its reply was lost. Probe the node to find out, because
-            // no later topology update would check its last writes.
+            // The request failed, but the node may have applied the topology and only its reply was lost. Probe the
+            // node to find out. This is the last chance to detect writes that the node accepted just before it became a
+            // replica.
             Err(error @ NodeError::Unreachable(_)) if limit.is_some() => {
                 let now = timeout(COMPARE, self.probe(node)).await.ok().and_then(Result::ok);
                 let now = now
@@ -119,8 +121,8 @@ pub(crate) trait Clusterx: Engine {
             }
             after => after?,
         };
-        // If the node already replicates from its new master, its writes beyond the last sequence number shared with
-        // the shard may come from that master. Only a log comparison can find writes that the master lacks.
+        // If the node already replicates from its new master, its sequence number may have grown through that
+        // replication. So compare the two logs to find out whether the node has writes that the master lacks.
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
             && let Some(LogComparison::Diverged { missing, .. }) =
@@ -132,12 +134,13 @@ pub(crate) trait Clusterx: Engine {
                 has_topology: true,
             }));
         }
-        // If the loss of the writes that only this node has is already recorded, look for further such writes only if
-        // the node was a master: a replica cannot have taken more.
+        // Decide whether to check the node again for writes that its new master lacks. If such writes are already
+        // recorded as lost, check again only if the node was a master, because a replica accepts no new writes from
+        // clients.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
-        // A replica's writes beyond the last sequence number shared with its shard may be the new master's own, relayed
-        // by the old master. Compare the logs before reporting them as lost.
+        // A replica's unexpected writes may not be lost: the old master may already follow the new master, and may have
+        // passed its writes on. So compare the replica's log with the new master's before reporting a loss.
         let is_relayed = async |from| {
             (before.role == Role::Slave || after.was_replica)
                 && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
@@ -156,10 +159,9 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether a node is about to follow a master that has lost data since its promotion. `None` if that is unknown:
-    /// the master's process has ended and may return without data, or the master does not answer and the node is a
-    /// former master. For `Some(true)` and `None`, the node is kept from connecting to that master until the controller
-    /// has checked the master.
+    /// Whether the master that a node is about to follow has lost data since its promotion. Returns `None` (unknown) if
+    /// the master's process has ended, or if the master does not answer and the node is itself a master. Unless the
+    /// result is `Some(false)`, the node is kept from connecting until the controller has checked the master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
@@ -182,7 +184,8 @@ pub(crate) trait Clusterx: Engine {
         }
     }
 
-    /// Up to which sequence number a future replica's data belongs to its shard; none if there is no limit.
+    /// For a node that is about to become a replica: the last sequence number up to which its writes match its shard's.
+    /// Any later writes exist only on this node. `None` if all its writes count as matching.
     async fn shared_by(
         &self,
         node: &NodeAccess,
@@ -193,8 +196,8 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            // Allow more time if the writes that only this master has are already recorded: the master is fenced then,
-            // and this is the last comparison of its log.
+            // Use the longer timeout for the log comparison if this master's lost writes are already recorded. The
+            // master accepts no writes by then, and no later comparison could correct the count.
             let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
                 self.compare_with_master(node, &history.id, topology, from, within).await;
@@ -203,8 +206,8 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // A master shares its shard's history at most up to its current sequence number: the shard will lack every
-        // write that it takes after this probe, however far behind it is.
+        // If the node is still a master, cap the limit at its current sequence number. Any write that it accepts after
+        // this probe exists only on this node, even if its sequence number is behind the shard's.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }

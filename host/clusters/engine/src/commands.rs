@@ -35,8 +35,9 @@ pub trait EngineCommands: Engine {
     }
 
     /// Temporarily pauses the master `id` if it has restarted (its process differs from `process`), even while it loads
-    /// its data. The pause ends when the node is next sent a topology. Fails with [`NodeError::Stranger`] if the
-    /// server's settings lack the tag that identifies the node, unless the `NodeAccess` names that server's process.
+    /// its data. The pause ends when the node is next sent a topology. Fails with [`NodeError::Stranger`] if the server
+    /// cannot be identified: its settings lack the random id that Portolan stored there, and the caller's `NodeAccess`
+    /// gives no process id.
     async fn fence_restarted(
         &self,
         _: &NodeAccess,
@@ -104,10 +105,10 @@ pub trait EngineCommands: Engine {
     /// For servers that do not move keys on their own, this call moves some of them.
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
 
-    /// Restores the migration state of a half-moved slot at its source and its target, after the source was replaced.
-    /// Returns how many already moved keys were written again at the source meanwhile. The moved copies keep their
-    /// names, and the source's copies are renamed with a hash tag and [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) in
-    /// front.
+    /// Resumes the migration of a half-moved slot after a failover of the source, by marking the slot again at both
+    /// ends. A key may then exist at both ends, if a client wrote it at the source after it had moved. The target's
+    /// copy keeps its name, and the source's copy is renamed with a hash tag and
+    /// [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) in front. Returns the number of such keys.
     async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
         Ok(0)
     }

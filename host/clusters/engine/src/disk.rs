@@ -54,7 +54,8 @@ pub(crate) async fn try_out(
             DiskRoom::Unknown
         });
     }
-    // Do not save on a replica whose link is down: it may have less data than its last snapshot.
+    // Skip the trial `SAVE`, which tests the disk, on a replica that is disconnected from its master. It could
+    // overwrite a snapshot that has more data than the replica's memory.
     if field(&info, "master_link_status") != Some("up")
         || size("used_memory").is_none_or(|it| it > SMALL_BYTES)
     {

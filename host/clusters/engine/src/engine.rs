@@ -54,20 +54,22 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Looks for the keys of a sample at a node.
+    /// Looks up keys that were sampled from another server at this node, and counts how many are equal, different or
+    /// absent.
     async fn find_sample(&self, _: &NodeAccess, _: &KeySample) -> Result<SampleMatch, NodeError> {
         Ok(SampleMatch::default())
     }
 
-    /// [`Engine::shares_data`] for servers whose logs can be compared.
+    /// Whether two nodes have the same replication history, judged by comparing the ends of their write-ahead logs.
+    /// `None` if the logs do not tell.
     async fn logs_agree(
         &self,
         candidate: &NodeAccess,
         witness: &NodeAccess,
     ) -> Result<Option<bool>, NodeError> {
         let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
-        // Start the comparison a little before the end of the write-ahead logs: the node being checked may have written
-        // its last entries at startup, and no other node has those entries.
+        // Start the comparison 16 sequence numbers before the end of the shorter log, so that it covers entries that
+        // both nodes can have. A node may have written its very last entries itself, at startup.
         let from = ours.sequence.min(theirs.sequence).saturating_sub(16).max(1);
         let compared = self.compare(witness, candidate, from);
         Ok(compared.await?.map(LogComparison::is_exact))
@@ -79,9 +81,9 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Reads the operator's own values of the named settings at a node. Settings that the node does not show, and
-    /// values that Portolan wrote, are left out. With `may_be_replaced`, a value that Portolan sets when it applies a
-    /// topology is assumed to be Portolan's.
+    /// Reads the values that the operator gave the named settings at a node. Settings that the node does not show, and
+    /// values that Portolan wrote, are left out. `may_be_replaced` means that Portolan may have overwritten the
+    /// `min-replicas-*` settings: they are then left out too if the lag is the value that Portolan sets.
     async fn original_settings(
         &self,
         _: &NodeAccess,
@@ -143,13 +145,14 @@ pub trait Engine: Send + Sync {
         Ok((false, false))
     }
 
-    /// Reads a node's activity since its process started. Only for nodes whose probe has a `lineage` (Redis, Valkey).
+    /// Reads how many write commands, Pub/Sub messages and expired keys a node has counted since its process started.
+    /// Only for Redis and Valkey.
     async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
         Ok(SinceStart::default())
     }
 
-    /// Checks until the deadline which keys of a replica its master also has. Only for nodes whose probes have a
-    /// `lineage` (Redis, Valkey).
+    /// Looks up a replica's keys at its master, and counts how many are equal, different or absent there. Stops at the
+    /// deadline. Only for Redis and Valkey.
     async fn compare_keys(
         &self,
         _master: &NodeAccess,
@@ -178,8 +181,8 @@ pub trait Engine: Send + Sync {
         )))
     }
 
-    /// Compares the writes of a replica and its master by their contents, around the sequence number `from` and
-    /// after it. None if their logs do not tell.
+    /// Compares the write-ahead logs of a replica and its master, starting near the sequence number `from`, to find out
+    /// whether the master has all of the replica's writes. `None` if the logs do not tell.
     async fn compare(
         &self,
         _master: &NodeAccess,
@@ -216,7 +219,8 @@ pub trait Engine: Send + Sync {
     /// The topology that a node knows; none if it belongs to no cluster.
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError>;
 
-    /// Whether a replica that replaces this master would not know which of the master's slots are half moved.
+    /// Whether a failover of this master would lose track of the slots that it is in the middle of migrating, because
+    /// its replicas are not told about running migrations.
     async fn forgets_open_slots(&self, _: &NodeAccess) -> Result<bool, NodeError> {
         Ok(false)
     }
@@ -232,8 +236,8 @@ pub trait Engine: Send + Sync {
         Ok(false)
     }
 
-    /// The range of slots to which a master refuses writes although it serves `slots`, because it once migrated that
-    /// range away. `None` if the master accepts writes.
+    /// Detects a master that still refuses writes to some of `slots`, because it once migrated them away and has since
+    /// got them back. Returns the slot range of that migration, or `None` if the master accepts writes.
     async fn write_forbidden_slots(
         &self,
         _: &NodeAccess,

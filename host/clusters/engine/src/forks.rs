@@ -1,11 +1,10 @@
 //! The points at which a shard's replication history forked.
 //!
 //! A Kvrocks node that becomes a replica continues from its own sequence number, unless it compares histories
-//! (`use-rsid-psync`). If its last writes are not those of its new master, it keeps them, misses the master's writes
-//! under the same numbers, and reports no error. So each change of master is recorded together with the sequence number
-//! of the new master. A node that has not heard of that change and has a higher sequence number has writes that the
-//! shard does not have. This holds whether the node was a master or a replica, and however many masters there have been
-//! since.
+//! (`use-rsid-psync`). If its last writes differ from its new master's, the two silently stay different. To detect
+//! this, each change of master is recorded with the new master's sequence number. A node that missed the change and has
+//! a higher sequence number has writes that the shard lacks. This holds for masters and replicas, however many changes
+//! they missed.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +19,9 @@ struct Fork {
     sequence: u64,
 }
 
-/// The forks (changes of master) of a shard's replication history; the first one marks its beginning. Topology version
-/// and sequence number both grow from one fork to the next: a fork is dropped when a later fork has the same or a lower
-/// sequence number.
+/// The changes of master in a shard's replication history, oldest first. The first entry marks the start of the
+/// history. Entries are in ascending order of both topology version and sequence number. To keep that order, adding an
+/// entry removes earlier ones with an equal or higher sequence number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Forks(Vec<Fork>);
@@ -34,15 +33,17 @@ impl Forks {
         self.0.retain(|fork| fork.sequence < sequence);
         self.0.push(Fork { version, sequence });
         if self.0.len() > KEPT {
-            // Merge the two oldest recorded changes of master, keeping the lower sequence number. A node from that time
-            // may then be wrongly suspected of having writes that its shard lacks, but such writes are never missed.
+            // The list of master changes is full, so merge its two oldest entries and keep the lower sequence number.
+            // This errs on the safe side: a long-absent node may be wrongly reported as having diverged, but real
+            // divergence is never missed.
             let oldest = self.0.remove(0);
             self.0[0].sequence = oldest.sequence;
         }
     }
 
-    /// Up to which sequence number the data of a node that last knew topology version `version` can belong to the
-    /// shard; `None` if there is no limit. A node that was never in the shard (version 0) shares nothing.
+    /// The sequence number at the first change of master after topology version `version`. A node that last knew that
+    /// version has diverged from the shard if its sequence number is higher. `None` if the master has not changed
+    /// since. 0 for a node that was never in the shard (version 0).
     pub fn shared_since(&self, version: u64) -> Option<u64> {
         if version == 0 {
             return Some(0);
@@ -98,7 +99,8 @@ mod tests {
         assert_eq!(forks.shared_since(7), Some(250));
         assert_eq!(forks.shared_since(4), Some(100), "not the last one's 250");
         assert_eq!(forks.shared_since(0), Some(0));
-        // A replica that was far behind takes over.
+        // At topology version 9, a lagging replica becomes the master with only 60 writes. That lowers the limit for
+        // all nodes with an older version to 60.
         forks.add(9, 60);
         assert_eq!(forks.shared_since(8), Some(60));
         assert_eq!(forks.shared_since(4), Some(60));

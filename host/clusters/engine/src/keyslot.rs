@@ -21,7 +21,8 @@ pub(crate) fn key_in(slot: u16) -> String {
     key_among(slot % SLOTS..=slot % SLOTS)
 }
 
-/// A key that no application uses, in any one of `slots`. A range takes fewer attempts to hit than a single slot.
+/// A random key that no application uses and that hashes to one of `slots`. The key's hash tag is found by trial, which
+/// is faster for a wide range.
 pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
     format!("{{{}}}portolan-{}", tag_of(slots), NodeId::random())
 }
@@ -29,7 +30,7 @@ pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
 /// The smallest number that, as a hash tag, hashes to one of `slots`.
 pub(crate) fn tag_of(slots: RangeInclusive<u16>) -> String {
     let mut tags = (0_u32..).map(|number| number.to_string());
-    // Consecutive numbers spread evenly over the slots, so one of the tags fits.
+    // The search always succeeds, because the hashes of "0", "1", "2" and so on spread evenly over all slots.
     tags.find(|tag| slots.contains(&hash_slot(tag))).unwrap_or_default()
 }
 

@@ -45,7 +45,8 @@ pub enum DataUnit {
     /// Bytes of the replication stream of Redis or Valkey.
     Bytes,
     Keys,
-    /// Sequence numbers of Kvrocks, or write commands of Redis and Valkey.
+    /// The amount of data is a number of writes. Kvrocks counts them by sequence number, and Redis and Valkey by write
+    /// command.
     Writes,
 }
 

@@ -33,7 +33,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer may take, unless [`NodeAccess::patience`] is longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The timeout for a command that is meant to wait in a stalled server's socket until the server wakes up.
+/// The timeout for a command that stops the writes of a stalled master. It is very long, so that the command stays in
+/// the socket and runs as soon as the server wakes up.
 const STANDING_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// How often the name of a connected node is resolved again.
 const RESOLVE_AGAIN: Duration = Duration::from_secs(3);
@@ -151,8 +152,9 @@ impl NodeConnections {
         unnamed.only(node).await
     }
 
-    /// Like [`NodeConnections::single`], for commands that wait until a stalled server wakes up. The identity of the
-    /// server process is checked on connecting, while the server still answers.
+    /// Opens a dedicated connection whose commands practically never time out. A command sent on it to a stalled server
+    /// runs as soon as the server wakes up. The identity of the server process is checked on connecting, while the
+    /// server still answers.
     pub(crate) async fn standing(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
         let standing = Self { aborts: true, ..Self::patient(client_name, STANDING_TIMEOUT) };
         let checked = async {
@@ -293,7 +295,8 @@ impl NodeConnections {
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
                 Err(error) => return Err(self.failed(node, &error, self.answer_timeout(node))),
-                // No answer means that another process is at this address. The next probe identifies that process.
+                // `None` means that the command was not sent, because the server at this address is not the process
+                // that was probed. The next probe identifies the new process.
                 Ok(answer) => {
                     return answer.ok_or_else(|| {
                         NodeError::unreachable(message!(
@@ -311,8 +314,9 @@ impl NodeConnections {
     }
 
     fn known(&self, node: &NodeAccess) -> Option<Arc<CachedConnection>> {
-        // A probe gives up just before the node's patience has passed for its request. Take half of the patience, so
-        // that the next probe does not wait on the same connection.
+        // Do not reuse a connection that has left a request unanswered for too long. The threshold uses half of the
+        // node's timeout (`patience`): a probe gives up just before the full timeout, and the next probe must not wait
+        // on the same dead connection.
         let mute_after = self.answer_timeout.max(node.patience / 2);
         let links = self.links.lock();
         links

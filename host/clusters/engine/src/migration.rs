@@ -84,9 +84,10 @@ impl Migration {
 pub enum Arrival {
     /// The slots have not arrived completely, and no import is running.
     No,
-    /// A source is still connected to the target, and may complete the import.
+    /// The slot migration is still in progress: its source is connected to the target node, and may yet complete it.
     Open,
-    /// The slots arrived at some time since the target started, but the target does not serve them now.
+    /// The target node remembers that it has imported the migrated slots since it started, but it does not serve them
+    /// at present.
     Remembered,
     /// The slots have arrived, and the target serves them.
     Served,

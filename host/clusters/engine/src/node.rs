@@ -137,7 +137,8 @@ impl NodeError {
         Self::Unreachable(NoAnswer::Failed(reason))
     }
 
-    /// Whether this error means that the expected node is absent. Any other answer shows that it is alive.
+    /// Whether the node is gone from its address: nothing answers there, or a different server does. Any other error
+    /// shows that the node is alive.
     pub fn is_absence(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::Stranger(_))
     }
@@ -194,8 +195,8 @@ pub struct Probe {
     pub last_contact_s: Option<u64>,
     /// The node's position in the replication history (sequence number or replication offset); grows with each write.
     pub sequence: u64,
-    /// The sequence number of the node's last write, if it is known that only pings and Pub/Sub messages have raised
-    /// `sequence` since.
+    /// The replication offset at the node's last write of data, if known. It can be lower than `sequence`, because
+    /// pings and Pub/Sub messages also advance the offset.
     pub last_write: Option<u64>,
     /// An identifier of the node's process. A change means that the node was restarted.
     pub process: Option<String>,
@@ -314,7 +315,8 @@ pub struct Lineage {
     pub keys: u64,
     /// How many of the node's keys have a time to live.
     pub expiring: u64,
-    /// Whether the node has an append-only file. That file does not record the replication id.
+    /// Whether the node has an append-only file. A node that restarts from that file loses its replication id, because
+    /// the file does not store it.
     pub is_logged: bool,
     /// The size of the append-only file; `None` if the file is about to be rewritten. Between rewrites, the size only
     /// grows.
@@ -328,15 +330,17 @@ pub struct Lineage {
 }
 
 impl Lineage {
-    /// The maximum size of an append-only file's base that holds no keys. A server may include such a base in the
-    /// file's size only after a restart, so `log_bytes` always excludes it.
+    /// The base (initial snapshot) of an append-only file counts as holding no keys up to this size. Such a base is
+    /// subtracted from the reported file size, so that sizes before and after a restart are comparable: a server may
+    /// count it only after a restart.
     pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
 
-    /// By how many bytes the append-only file has grown since `earlier`, which was read before the node restarted.
+    /// Compares the size of the append-only file after a restart with its size in `earlier`, from before the restart.
+    /// Returns the growth in bytes, which is negative if the file has shrunk.
     pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
-        // `log_bytes` excludes a base without keys. But until it restarts, a server counts the writes made during a
-        // rewrite as part of the base, so the earlier reading may have included that base. In that case, add it to this
-        // reading too.
+        // Make the two file sizes comparable. `log_bytes` leaves out the append-only file's base (initial snapshot) if
+        // the base is small enough to hold no keys. Before a restart, a server also counts writes made during a rewrite
+        // as base, so the base may have looked larger and been included. In that case, include it in the new size too.
         let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
         let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
         (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))

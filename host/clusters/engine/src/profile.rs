@@ -17,7 +17,8 @@ use crate::link::{NodeConnections, command};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
-/// Words of `ACL LIST` that some releases print and others imply.
+/// Default ACL rules that only some server releases print in `ACL LIST`. They are ignored when the users of two nodes
+/// are compared.
 const IMPLIED: [&str; 3] = ["sanitize-payload", "resetchannels", "alldbs"];
 
 /// A node's configuration: settings, users, modules and commands. A part is `None` if the node does not show it. A
@@ -164,8 +165,8 @@ impl Asked<'_> {
         }
     }
 
-    /// Lists the commands that can be called by their usual names. `COMMAND LIST` shows a renamed command under its
-    /// usual name, but `COMMAND INFO` does not find it under that name.
+    /// Lists the node's commands, except those that were renamed. Takes the names from `COMMAND LIST`, which includes
+    /// renamed commands, and keeps those that `COMMAND INFO` finds.
     async fn commands(self) -> Result<Option<String>, NodeError> {
         let Some(mut names) = self.shown::<Vec<String>>(&["COMMAND", "LIST"]).await? else {
             // Before Redis 7.0, only the number of commands is available.

@@ -267,7 +267,8 @@ impl Engine for Redis {
     }
 
     async fn compares_histories(&self, _: &NodeAccess) -> Result<bool, NodeError> {
-        // Redis always compares replication ids: a replica whose history does not match copies everything again.
+        // Always true for Redis: it compares replication ids when a replica connects, and does a full resync if the
+        // histories differ.
         Ok(true)
     }
 }
@@ -414,8 +415,8 @@ impl Redis {
     }
 }
 
-/// Turns an error that no Redis cluster node would give into `NodeError::Stranger`. Other errors are returned
-/// unchanged.
+/// Turns the errors "cluster support disabled" and "unknown command" into `NodeError::Stranger`, because they show that
+/// the server is not a Redis cluster node. Other errors are returned unchanged.
 fn stranger(error: NodeError) -> NodeError {
     const NO_CLUSTER: &str = "cluster support disabled";
     const NO_COMMAND: &str = "unknown command";

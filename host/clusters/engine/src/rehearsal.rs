@@ -44,7 +44,8 @@ const REDIS_CLUSTER: Commands = &[
 const KVROCKS_REPLICA_SET: Commands =
     &[("slaveof", &[]), ("config|get", &["dir"]), ("client|id", &[])];
 const KVROCKS_CLUSTER: Commands = &[("clusterx|version", &[])];
-/// `CLIENT UNPAUSE` has no invalid form, and running it would lift a fence. So it is rehearsed only inside a
+/// The ACL name of `CLIENT UNPAUSE`. The permission for other commands is tested by sending them with invalid
+/// arguments. This command has no such harmless form and would end a write pause, so it is only queued in a
 /// transaction.
 const UNPAUSE: &str = "client|unpause";
 

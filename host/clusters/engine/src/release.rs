@@ -25,8 +25,9 @@ impl Release {
         Some(Self { is_valkey: valkey.is_some(), major: next()?, minor: next()? })
     }
 
-    /// The rank of this release's format for snapshots and `DUMP`. Up to 12, the rank is the server's `RDB_VERSION`.
-    /// Every later minor release of Redis, and major release of Valkey, is assumed to bring a new format.
+    /// A number that orders releases by their format for snapshots and `DUMP`: higher is newer. Values up to 12 equal
+    /// the server's `RDB_VERSION`. Beyond that, every minor release of Redis and every major release of Valkey is
+    /// assumed to bring a new format.
     pub fn format(self) -> u32 {
         match (self.is_valkey, self.major, self.minor) {
             (false, ..=6, _) => 9,

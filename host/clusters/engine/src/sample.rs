@@ -12,7 +12,8 @@ use crate::info::databases;
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 
-/// How many keys are taken from each database, and from how many databases.
+/// How many keys are sampled from each database to check whether two servers hold the same data. At most `DATABASES`
+/// databases are sampled.
 const KEYS: usize = 200;
 const DATABASES: usize = 16;
 /// The percentage of sampled keys that must be equal. The rest may have been written since the two servers diverged.
@@ -106,7 +107,7 @@ pub(crate) async fn is_found_at(
     Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
 }
 
-/// The result of looking up a replica's keys at its master. Every difference that is counted is real.
+/// The result of looking up a replica's keys at its master. It may miss differences, but reports no false ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KeyComparison {
     pub found: SampleMatch,
@@ -114,7 +115,8 @@ pub struct KeyComparison {
     pub is_complete: bool,
 }
 
-/// Looks for the keys of a replica at its master, until `deadline` or until a server refuses.
+/// Looks up a replica's keys at its master, and counts how many are equal, different or absent there. Stops early at
+/// `deadline`, or if a server refuses a command.
 pub(crate) async fn compare_keys(
     links: &NodeConnections,
     master: &NodeAccess,

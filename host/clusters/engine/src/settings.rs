@@ -19,8 +19,8 @@ pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
 /// could change them between two commands.
 pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
-/// The lowest of the numbers that Portolan itself writes into settings: far above what operators set, and within a C
-/// `int`.
+/// Portolan stores its own state, such as a node's topology version, in numeric server settings. It uses values from
+/// this number upwards, which are far above what operators set and still fit a C `int`.
 pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
 
 /// The seconds without an acknowledgement after which a replica does not count for `min-replicas-to-write`. Replicas

@@ -69,8 +69,8 @@ impl Standalone {
         }
     }
 
-    /// A copy of the topology that keeps only the replication history of this node, a future Kvrocks replica. That
-    /// history is used to check the node for writes that its shard lacks.
+    /// Prepares the check whether a Kvrocks node that is about to become a replica has writes that its master lacks.
+    /// Returns a copy of the topology without the replication histories of the other nodes.
     async fn with_history(
         &self,
         node: &NodeAccess,
@@ -79,8 +79,8 @@ impl Standalone {
         topology: &Topology,
     ) -> Topology {
         let mut checked = topology.clone();
-        // Skip the check for writes that the shard lacks if a newly added node already replicates from a master: it was
-        // a replica before it was added.
+        // Do not check a newly added node for diverged writes if it is already replicating. It was a replica before it
+        // was added, so its data came from a master.
         checked.histories.retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
         if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
             && before.cluster_state == ClusterState::At(topology.version)
@@ -326,8 +326,8 @@ impl EngineCommands for Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         match self {
-            // A restarted Kvrocks master needs no fence, because comparing its log with its replicas' logs shows
-            // whether it has lost writes.
+            // Do not pause a restarted Kvrocks master. Any loss of writes in the restart can be detected afterwards, by
+            // comparing its log with its replicas' logs.
             Self::Kvrocks(_) => Ok(()),
             Self::Redis(_) => self.pause_restarted(node, id, process).await,
         }
@@ -394,8 +394,8 @@ impl EngineCommands for Standalone {
         if let Some(history) =
             history.filter(|_| before.role == Role::Master && (force || !is_late))
         {
-            // Fence the master first, so that it takes no more writes once those that its shard lacks have been
-            // counted. If Portolan's user may not pause the master, it is demoted anyway.
+            // Stop the old master's writes before counting the writes that its demotion will lose, so that the count
+            // stays correct. If Portolan's user may not pause the master, it is demoted anyway.
             if !before.is_fenced && history.synced_at > 0 {
                 let _ = self.fence(node).await;
             }
@@ -459,8 +459,8 @@ impl EngineCommands for Standalone {
     }
 }
 
-/// The id that a topology has for a node's address. The node's probe shows a different id after its data directory has
-/// moved.
+/// Finds a node's id in `topology` by the node's address. The id in the node's probe cannot be used, because it changes
+/// when the data directory moves.
 fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId, NodeError> {
     let member = topology.members.iter().find(|it| it.addr == node.addr);
     member.map(|it| &it.id).ok_or_else(|| {

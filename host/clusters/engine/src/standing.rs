@@ -20,22 +20,24 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-standby";
-/// How long, in milliseconds, the fence that is sent to a stalled master pauses its writes. That leaves the controller
-/// several checks in which to demote the node. The pause expires by itself if no leader does.
+/// How long, in milliseconds, a stalled master's writes are paused once it wakes up. That is long enough for Portolan
+/// to demote the node. If Portolan does not, the pause expires by itself.
 const PAUSE_MS: &str = "10000";
 /// The delay before the fence is sent again to a server that refused it because it runs a script.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
-/// How a kind of server is fenced.
+/// How a stalled master is stopped from accepting writes when it wakes up, for each kind of server. The commands are
+/// sent early, while the master is still stalled.
 pub(crate) enum EarlyFence {
-    /// Redis and Valkey outside cluster mode pause their writes.
+    /// Stops the writes of a stalled Redis or Valkey master outside cluster mode with `CLIENT PAUSE`.
     Pause,
-    /// In cluster mode, Redis and Valkey are made to require more replicas than will connect. `None` if the node does
-    /// not show its settings.
+    /// Stops the writes of a Redis or Valkey master in cluster mode by setting `min-replicas-to-write` higher than its
+    /// number of replicas. Holds the operator's original settings, or `None` if they could not be read.
     RequireReplicas(Option<ReplicaQuorum>),
-    /// Kvrocks outside cluster mode follows a master that does not exist.
+    /// Stops the writes of a Kvrocks master outside cluster mode by making it a replica of a master that does not
+    /// exist.
     FollowNobody,
-    /// In cluster mode, Kvrocks is made to give up its slots.
+    /// Stops the writes of a Kvrocks master in cluster mode by sending it a topology in which it has no slots.
     GiveUpSlots,
 }
 
@@ -58,9 +60,9 @@ impl StandingConnection {
         self.link.closed(&self.node).await;
     }
 
-    /// Fences the node `id`, which is a replica in `topology`. `version` is a topology version at which the node was
-    /// still the master. The commands are sent at once, and this returns when the server has executed them, however
-    /// late that is.
+    /// Stops the stalled old master `id` from accepting writes. `topology` is the new topology, in which that node is a
+    /// replica. Kvrocks in cluster mode is sent a topology with the number `version`, at which the node was still the
+    /// master. The commands are sent at once, and this returns when the server has executed them, however late that is.
     pub async fn fence(
         &self,
         id: &NodeId,
@@ -80,8 +82,8 @@ impl StandingConnection {
     }
 
     fn commands(&self, id: &NodeId, topology: &Topology, version: u64) -> Vec<Cmd> {
-        // Disconnect the clients. Redis replies only after it has read all sockets, so their last writes are never
-        // acknowledged.
+        // Also disconnect the clients, so that writes that queued up during the stall are not acknowledged. A waking
+        // Redis reads all sockets before it sends any reply, so the `CLIENT KILL` runs before those replies go out.
         let disconnect = command(&["CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"]);
         match &self.fence {
             EarlyFence::Pause => vec![command(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"]), disconnect],
@@ -93,8 +95,8 @@ impl StandingConnection {
             }
             EarlyFence::FollowNobody => vec![command(&["SLAVEOF", FENCED[0], FENCED[1]])],
             EarlyFence::GiveUpSlots => {
-                // Leave the node a master without slots. As a replica, it would copy the new master before the writes
-                // that only it has are counted.
+                // Make the old master a master without slots, not a replica. As a replica, it would start to copy the
+                // new master before Portolan has counted the writes that the failover lost.
                 let mut fenced = Topology { version, ..topology.clone() };
                 for member in fenced.members.iter_mut().filter(|it| it.id == *id) {
                     (member.role, member.master) = (Role::Master, None);

@@ -1,24 +1,25 @@
-//! Finds stray writes: those that a future replica has and its shard does not. Needed for nodes that do not compare
-//! their replication histories.
+//! Finds stray writes: writes that a node has and its shard's master lacks. The check runs before the node is made a
+//! replica of that master. It is needed for servers that do not compare replication histories themselves.
 
 use crate::forks::LogComparison;
 use crate::node::{ClusterState, Probe};
 use crate::topology::{ReplicaHistory, Role, StrayWrites};
 
 impl ReplicaHistory {
-    /// Up to which sequence number the data of a future replica can belong to its shard; none if there is no
-    /// limit.
+    /// The highest sequence number that a node can have without having diverged from its shard. Writes beyond it count
+    /// as missing at the shard's master. `None` if no such bound applies.
     pub(crate) fn limit(&self, probe: &Probe) -> Option<u64> {
         match probe.cluster_state {
             _ if self.shared_up_to.is_some() && probe.role == Role::Master => self.shared_up_to,
             ClusterState::At(version) if !self.has_foreign_topology => {
                 self.forks.shared_since(version.max(1))
             }
-            // Someone outside Portolan made the node a master, so none of its data is known to belong to the shard.
+            // Someone outside Portolan made the node a master. Return 0, so that all its writes count as possibly
+            // missing at the shard's real master.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
-            // Always return a sequence number up to which the node may share its shard's history, because that makes
-            // the caller compare the node's log with its master's. The master may have lost writes while the node was
-            // in no cluster.
+            // For a node that is in no cluster, never return `None`, which would make the caller skip comparing the
+            // node's log with its master's. The comparison is needed because the master may have lost writes while the
+            // node was away.
             ClusterState::Outside => {
                 self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
             }
@@ -26,24 +27,24 @@ impl ReplicaHistory {
         }
     }
 
-    /// Whether the logs must be compared, because sequence numbers alone may not show which of a node's writes its
-    /// shard lacks. A former master may have lost writes and taken others in their place, and a replica may have got
-    /// the new master's writes through the old master.
+    /// Whether a node's log must be compared with its new master's, because sequence numbers alone may mislead. A
+    /// former master may have lost writes and accepted others under the same numbers. A replica may be ahead only
+    /// because its old master already follows the new master and passes the writes on.
     pub(crate) fn is_in_doubt(&self, probe: &Probe, limit: u64) -> bool {
         let may_mislead = probe.role == Role::Master || !self.is_recorded && probe.sequence > limit;
         may_mislead && limit > 0 && probe.sequence > 0 && self.shared_up_to.is_none()
     }
 }
 
-/// Corrects the sequence number up to which a node's data belongs to its shard, using the comparison of its log with
-/// its master's.
+/// Corrects `limit`, the estimated last sequence number up to which a node and its master have the same writes, with
+/// the result of comparing their logs.
 pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>) -> u64 {
     let has_lost = probe.role == Role::Master
         && probe.cluster_state != ClusterState::Outside
         && probe.sequence < limit;
     match compared {
-        // Count the node's data as shared with its shard only up to its current sequence number: until the node has its
-        // new topology, it may get further writes from the old master.
+        // The master has all of the node's present writes, so the limit is the node's current sequence number. Later
+        // writes are not covered, because they may still come from the old master.
         Some(LogComparison::Contained) => probe.sequence,
         Some(LogComparison::Diverged { shared: Some(shared), .. }) => limit.min(shared),
         _ if has_lost => 0,
@@ -54,8 +55,8 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
     }
 }
 
-/// The writes of a node that lie beyond `limit`, the last sequence number that it shares with its shard; `None` if
-/// there are none.
+/// The writes of a node that its shard's master lacks. `sequence` is the node's sequence number, and `limit` is the
+/// last one up to which both have the same writes. `None` if there are no such writes.
 pub(crate) fn beyond(limit: Option<u64>, sequence: u64) -> Option<StrayWrites> {
     let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
     Some(StrayWrites { writes, sequence, has_topology: false })

@@ -34,10 +34,10 @@ pub enum Pushed {
 pub struct StrayWrites {
     /// An upper bound on the number of writes that only this node has.
     pub writes: u64,
-    /// The sequence number of the node's data.
+    /// The node's sequence number at the time when the writes that its shard lacks were counted.
     pub sequence: u64,
-    /// Whether the node has already applied the topology, because these writes arrived just before the topology did. If
-    /// false, the node gets the topology only once [`ReplicaHistory::is_recorded`] is set.
+    /// Whether these writes were found only after the node had applied the new topology. If false, the topology was
+    /// held back, and is sent once the loss of the writes is recorded ([`ReplicaHistory::is_recorded`]).
     pub has_topology: bool,
 }
 

@@ -75,8 +75,8 @@ impl Twin {
         Self::new(patience, None)
     }
 
-    /// A network for simulations: `seed` decides the latency of each request, and nodes bring their own ids, so that no
-    /// random ids are drawn. `log` gets a line whenever a node applies a topology.
+    /// Creates a deterministic network of fake Kvrocks nodes. `seed` decides the latency of each request, and no random
+    /// node ids are generated. `log` gets a line whenever a node applies a topology.
     pub fn seeded(seed: u64, log: impl Fn(String) + Send + Sync + 'static) -> Arc<Self> {
         let simulation =
             Simulation { delays: Mutex::new(StdRng::seed_from_u64(seed)), log: Box::new(log) };

@@ -22,7 +22,8 @@ pub(crate) async fn run(
     let key = key_among(slots.first()..=slots.last());
     let write = match kind {
         EngineKind::Kvrocks => command(&["DEL", &key]),
-        // Use `SET XX`, because a server that is out of memory still accepts `DEL`.
+        // Test whether Redis accepts writes with `SET XX` on a missing key, which changes nothing. `DEL` would be no
+        // test, because a server that is out of memory still accepts it.
         EngineKind::Redis => command(&["SET", &key, "", "XX"]),
     };
     // Use a separate connection. A paused master blocks the connection of a write, and on the shared one it would look

@@ -29,7 +29,8 @@ pub struct Access {
     /// The TLS client certificate that the binding presents to its hosts, with its chain, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
-    /// Limits for each plugin call with these connection settings. They replace the daemon's sandbox options.
+    /// Limits for each call of the plugin on behalf of this DNS account, webhook or other binding. They replace the
+    /// daemon's sandbox options.
     #[serde(default, skip_serializing_if = "BindingLimits::is_empty")]
     pub limits: BindingLimits,
     /// The credentials that each member reads from a local file.

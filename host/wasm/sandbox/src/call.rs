@@ -62,8 +62,8 @@ pub(crate) enum Http {
 pub(crate) struct BoundPlugin {
     pub(crate) plugin: Plugin,
     pub(crate) binding: Arc<Binding>,
-    /// The share of the vendor's API rate limits that the plugin's requests count against. With `None`, they may use
-    /// all of the rate limits of the vendor account.
+    /// The rate limiter that this plugin's requests to the DNS vendor are charged to. With `None`, they may use the
+    /// vendor account's whole rate limit.
     account: Option<Arc<QuotaAccount>>,
 }
 
@@ -278,8 +278,9 @@ fn ended(
         let limit = limits.stack_bytes;
         return CallError::Stack { at, limit };
     }
-    // Wasmtime has no public type for exhausted hostcall fuel, so match the text. The error has a backtrace if the
-    // plugin was still running, that is, if an argument rather than the result was too large.
+    // Detect that the plugin passed too much data to the host. Wasmtime reports this as exhausted "hostcall fuel" and
+    // has no public error type for it, so match the text. A backtrace means that the plugin was still running, so the
+    // data was an argument of a host function and not the plugin's result.
     let root_cause = error.root_cause().to_string();
     if root_cause.contains("fuel allocated for hostcalls") {
         let (limit, option) = match error.is::<wasmtime::WasmBacktrace>() {

@@ -38,7 +38,8 @@ const REFUSED: u8 = b'-';
 struct Job {
     /// The length of the component that follows.
     component_bytes: usize,
-    /// See [`SandboxOptions::memory_bytes`], the only option that changes the code.
+    /// The memory limit of a plugin ([`SandboxOptions::memory_bytes`]). It is the only sandbox option that affects the
+    /// compiled machine code.
     memory_bytes: usize,
     urgency: Urgency,
 }

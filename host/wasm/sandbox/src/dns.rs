@@ -210,7 +210,8 @@ fn any<T>(answer: Answer<T>, _denial: Option<&Message>) -> Result<T, Rejection> 
     Ok(answer?)
 }
 
-/// Accepts a value that passes this check.
+/// Builds a validator for a plugin's answer. It returns the answer's value if the closure `check` accepts it, and an
+/// error otherwise.
 fn checked<T>(
     check: impl FnOnce(&T) -> Result<(), String>,
 ) -> impl FnOnce(Answer<T>, Option<&Message>) -> Result<T, Rejection> {

@@ -100,7 +100,7 @@ pub enum LoadError {
     NameTaken {
         /// The name that both files claim.
         name: String,
-        /// The file that provides the plugin.
+        /// The other plugin file, which already provides a plugin with the same name.
         holder: String,
     },
 }
@@ -321,7 +321,7 @@ pub enum CallError {
         at: CallSite,
         /// How long the call waited.
         waited: Duration,
-        /// The option that limits the number of concurrent plugin calls.
+        /// The name of the configuration option whose limit on concurrent plugin calls was reached.
         option: &'static str,
         /// The maximum number of concurrent plugin calls.
         slots: usize,

@@ -63,7 +63,8 @@ pub(crate) struct Guard {
     credentials: CredentialSource,
     rates: Vec<Rate>,
     rates_by_kind: Vec<KindRate>,
-    /// The share of the vendor's API rate limits that a plugin call uses unless the caller gives it another share.
+    /// The default rate limiter for the plugin's requests to the vendor's API. A caller can supply another one for its
+    /// call.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
     client: OnceLock<Result<Client, Message>>,

@@ -14,7 +14,7 @@ pub(crate) fn check(host: &Host<impl AsRef<str>>) -> Result<(), &'static str> {
     };
     let name = name.as_ref();
     let name = name.strip_suffix('.').unwrap_or(name);
-    // Underscores are common in the names of containers.
+    // Allow underscores in host names, because they are common in the names of containers.
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let is_label =
         |label: &str| (1..=LONGEST_LABEL).contains(&label.len()) && label.bytes().all(fits);

@@ -26,7 +26,8 @@ pub(crate) fn link_log(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// Links version 0.1.0 of the interfaces that policies may not import: clock, DNS, HTTP, settings and credentials.
+/// Adds version 0.1.0 of the clock, DNS, HTTP, settings and credentials interfaces to the linker. Not for the linker of
+/// policy plugins, which must not reach the outside world.
 pub(crate) fn link_outside(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     link!(linker, clock as "clock");
     link!(linker, dns_message as "dns-message");

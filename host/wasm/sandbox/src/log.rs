@@ -158,8 +158,9 @@ pub(crate) fn one_line(text: &str) -> String {
     printable(&shortened(text, 4_000))
 }
 
-/// Sanitises a plugin's text for use in an error or a log line. The text is cut where it starts to resemble the grant
-/// command in a denial message, because operators paste those commands. Only the host adds real denials.
+/// Sanitises a plugin's text for use in an error or a log line. The text is cut where it starts to resemble Portolan's
+/// own hint with a command that grants a plugin network access. Otherwise a plugin could forge that hint and trick an
+/// operator into running the command.
 pub(crate) fn quoted(text: &str) -> String {
     const COMMAND: [&str; 4] =
         ["tograntit", "portolandnsprovider", "portolanwebhook", "portolansiteresource"];

@@ -6,7 +6,8 @@ use wasmtime::{Engine, component::Component};
 
 use crate::cache::OwnCode;
 
-/// Loads code that this daemon has compiled itself.
+/// Deserialises precompiled machine code into a Wasmtime component. The code must be this daemon's own compiler output,
+/// because Wasmtime does not validate it.
 pub(crate) fn load(engine: &Engine, code: &OwnCode) -> wasmtime::Result<Component> {
     // SAFETY: `deserialize` requires bytes that `Engine::precompile_component` returned. `OwnCode` is created in only
     // two places. `OwnCode::compile` has just called that function. `OwnCode::checked` verifies the digest of such

@@ -52,8 +52,8 @@ pub struct SandboxOptions {
     pub log_bytes: usize,
     /// Per daemon: calls at the same time.
     pub concurrency: usize,
-    /// Per plugin: calls at the same time, so that one plugin cannot use up the daemon's concurrent calls. One binding,
-    /// such as a DNS account, gets at most three quarters of the plugin's.
+    /// Per plugin: the maximum number of concurrent calls, so that one plugin cannot use up the daemon's limit. One
+    /// binding, such as a DNS account, may use at most three quarters of this number.
     pub plugin_concurrency: usize,
     /// Per daemon: threads that run plugins. They are separate from the daemon's own threads.
     pub threads: usize,

@@ -38,7 +38,8 @@ enum Effect {
 pub struct RecordsPlugin(BoundPlugin);
 
 impl Facts {
-    /// The default for a DNS record that the provider serves exactly as it is stored.
+    /// The attributes of an ordinary DNS record, which the provider serves exactly as stored: no proxy, no other TTL
+    /// and no restriction.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 

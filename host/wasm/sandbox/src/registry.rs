@@ -231,7 +231,8 @@ impl Plugins {
         self.file_of(digest).is_some() || self.shared.included_with(digest).is_some()
     }
 
-    /// Makes this the running version of its plugin, for as long as the [`Trust`] names a digest for that plugin.
+    /// Selects `version` as the version of its plugin that runs. The selection applies only while [`Trust`] reports
+    /// some trusted version for that plugin.
     pub fn choose(&self, version: Plugin) {
         let name = version.manifest().name.clone();
         let before = self.get(&name);
@@ -242,7 +243,7 @@ impl Plugins {
         }
     }
 
-    /// Forgets the version set with `choose` for every plugin for whose name `is_kept` returns false.
+    /// Clears the selection of which version of a plugin runs, for every plugin whose name `is_kept` rejects.
     pub fn keep_chosen(&self, is_kept: impl Fn(&str) -> bool) {
         let mut chosen = self.shared.chosen.lock();
         let before = chosen.len();
@@ -285,8 +286,8 @@ impl Shared {
         versions.find(|it| it.digest() == digest).cloned()
     }
 
-    /// The approver (`Trust`) that must accept new content of this plugin file. `None` if there is no approver, or if
-    /// no version has been loaded from the file yet.
+    /// Returns the `Trust` that has to approve a changed plugin file before it replaces the loaded version. `None` if
+    /// no approval is needed: no `Trust` is set, or nothing has been loaded from the file yet.
     fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
         let files = self.files.lock();
         files.get(file)?.loaded.as_ref()?;
@@ -329,8 +330,9 @@ impl Shared {
                 continue;
             };
             let cached = match self.admits(&name) {
-                // Skip the cache of compiled code for a file that replaces a loaded plugin version. The new version
-                // must be approved (`Trust`) first, and that happens in the background compile task.
+                // If the file replaces a loaded plugin version, do not load it straight from the cache of compiled
+                // code. Send it through the background compile task, because only that task asks `Trust` to approve the
+                // new version.
                 Some(_) => None,
                 None => self.sandbox.cached(&checked).await.transpose(),
             };
@@ -390,8 +392,8 @@ impl Shared {
         Some(checked)
     }
 
-    /// Restarts the low-priority compilations that match `is_needed` at normal priority. A restart is needed because a
-    /// process cannot raise its own priority.
+    /// Speeds up the background compilation of the plugins that match `is_needed`, by restarting it at normal priority.
+    /// Each compilation runs in a child process, whose lowered priority cannot be raised again.
     fn hurry(self: &Arc<Self>, is_needed: impl Fn(&Inspected) -> bool) {
         let mut files = self.files.lock();
         let needed = files.iter_mut().filter_map(|(name, file)| {

@@ -215,7 +215,7 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     Engine::new(&config)
 }
 
-/// Links everything that [`crate::inspect`] offers.
+/// Creates the linker with all host interfaces that a plugin may import: WASI, HTTP and Portolan's own.
 fn full(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     let mut linker = Linker::new(engine);
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
@@ -226,7 +226,8 @@ fn full(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     Ok(linker)
 }
 
-/// Links only what [`crate::PluginKind::refusal`] allows: no network, clock, randomness or files.
+/// Creates the linker for plugins that only compute. It provides no network, clock, randomness or files, in line with
+/// the import check in [`crate::PluginKind::refusal`].
 fn pure(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     let mut pure = Linker::new(engine);
     let linker = &mut pure;

@@ -79,8 +79,8 @@ impl Plugins {
                 Ok(plugin.steering(binding))
             }
             Some(plugin) => Err(NoSteeringPolicy::OtherKind(name.into(), plugin.kind())),
-            // Get the reason why the plugin is unavailable from the lookup for migration policies, because that reason
-            // does not depend on the plugin's kind.
+            // No usable plugin has this name. To report why (missing, broken or still compiling), reuse the error of
+            // `policy`, which is the same for all kinds of plugin.
             None => Err(match self.policy(name, binding) {
                 Err(NoPolicy::Missing { name, .. }) => NoSteeringPolicy::Missing(name),
                 Err(broken @ NoPolicy::Broken { .. }) => NoSteeringPolicy::Broken(broken),

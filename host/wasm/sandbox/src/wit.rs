@@ -15,7 +15,7 @@ wasmtime::component::bindgen!({
     additional_derives: [PartialEq],
 });
 
-/// The world of migration policies.
+/// Generated bindings for the WIT world of plugins that decide on slot migrations between shards.
 pub mod migration {
     wasmtime::component::bindgen!({
         path: "../../../wit/migration-0.2.0",

@@ -6,10 +6,11 @@ use crate::{
     CallError, ProviderError, expiring::Expiring, wit::exports::portolan::dns::provider::ZoneRef,
 };
 
-/// How long a zone's handle is cached. A recreated zone can go unnoticed for this long if the old handle still works.
+/// How long the provider's identifier (handle) for a DNS zone is cached. If a zone is recreated and its old identifier
+/// still works, that can go unnoticed for this long.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
-/// The longest handle, in bytes.
+/// The maximum length, in bytes, of the identifier that a plugin returns for a DNS zone.
 const LONGEST: usize = 1024;
 
 /// The handles of zones, by name.

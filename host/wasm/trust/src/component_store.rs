@@ -92,8 +92,9 @@ impl ComponentStore {
         }
     }
 
-    /// Returns the component's total length (eight bytes, big endian), followed by the part that begins at `offset`. At
-    /// or past the end, the part is the whole text of the signature.
+    /// Reads one chunk of a stored component for transfer to another member. Returns the component's total length
+    /// (eight bytes, big endian), followed by the chunk at `offset`. By convention, an `offset` at or past the end
+    /// requests the component's signature instead.
     pub(crate) fn part(&self, digest: Digest, offset: u64) -> io::Result<Vec<u8>> {
         let path = self.path(digest);
         let mut file = File::open(&path)?;

@@ -10,8 +10,8 @@ use crate::{PluginTrust, PluginsError};
 
 /// The topic of the peer request that asks whether all of the named plugins are running.
 const RUNS: &str = "plugin-runs";
-/// How long a new leader waits for a plugin to compile before it hands over, and for a voter's answer. Most plugins
-/// compile faster.
+/// How long a new Raft leader waits for a plugin to compile before it transfers the leadership to a voter that can run
+/// the plugin. Most plugins compile faster. It is also the timeout for asking a voter whether it can.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl PluginTrust {

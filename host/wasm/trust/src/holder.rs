@@ -1,4 +1,4 @@
-//! Which members have a component.
+//! Reports which members of the Raft group have a copy of a plugin's WebAssembly file, and why the others do not.
 
 use portolan_consensus::MemberId;
 use portolan_types::{Joined as _, Message, message};

@@ -27,9 +27,10 @@ impl PluginTrust {
         });
     }
 
-    /// Makes the group trust the new version of each included plugin once all members have it. A version that fails the
-    /// checks waits for an operator's approval. If the previous version is lost, as after a restore, the new one is
-    /// accepted even if it breaks providers or webhooks, because no other version can run.
+    /// After an upgrade of the program, makes the group trust the new version of each bundled plugin once all members
+    /// have it. A version that asks for more rights, or would break a configured provider or webhook, waits for an
+    /// operator's approval. If the previous version is unavailable, as after a restore, breaking a provider or webhook
+    /// is tolerated, because no other version can run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         if !self.member.has_feature(Feature::RecordAttributes) {
             return Ok(());
@@ -66,8 +67,8 @@ impl PluginTrust {
     }
 }
 
-/// Whether `new` is a later build of the same plugin and asks for no more rights. The name alone does not show that,
-/// because a third-party plugin may have the name of an included one.
+/// Whether `new` is a later build of the plugin `old` and asks for no more rights. This compares their descriptions and
+/// provenance, because a third-party plugin may have the same name as a bundled one.
 fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
     let (manifest, before) = (new.manifest(), old.manifest());
     let diff = VersionDiff::new(
@@ -88,8 +89,8 @@ fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
         && diff.credentials.iter().all(was_granted)
 }
 
-/// Whether `new` appears to be the same plugin as the version recorded as trusted, judged by kind and credential names
-/// because the old component is lost.
+/// Whether `new` may replace the trusted version of a plugin whose WebAssembly file is no longer available. Only the
+/// trust record is left to compare with, so `new` must have the same kind and all the recorded credential names.
 fn stands_in(new: &Plugin, trusted: &Trusted) -> bool {
     let is_known =
         |ask: &CredentialAsk| new.manifest().credentials.iter().any(|it| it.name == ask.name);

@@ -29,7 +29,8 @@ pub fn component_dir(data: &Path) -> PathBuf {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TrustMode {
-    /// The group decides: the version that was used first runs until an operator accepts another one.
+    /// The Raft group records which version of each plugin runs. It records a version when the plugin is first used,
+    /// and changes it when an operator accepts another one.
     #[default]
     Accepted,
     /// The file in the plugin directory decides.
@@ -84,7 +85,7 @@ impl PluginTrust {
         trust
     }
 
-    /// A copy of this manager that reads and writes the store through the given member handle.
+    /// Returns a clone of this `PluginTrust` that sends its reads and writes of the Raft store through `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
@@ -93,7 +94,7 @@ impl PluginTrust {
     /// Registers the source of the plugins' users, such as providers and webhooks. Until then, all plugins count as
     /// unused.
     pub fn used_by(&self, users: Arc<dyn Users>) {
-        // Later calls are ignored. The daemon calls this only once.
+        // `set` fails only if `used_by` was called before. Ignore that, because the daemon calls `used_by` only once.
         let _ = self.users.set(users);
     }
 
@@ -103,7 +104,7 @@ impl PluginTrust {
         Adopter(Some(Self { users: OnceLock::new(), ..self.clone() }))
     }
 
-    /// The largest component, in bytes.
+    /// The maximum allowed size of a plugin's WebAssembly file, in bytes.
     pub fn component_bytes(&self) -> usize {
         self.plugins.component_bytes()
     }
@@ -234,8 +235,8 @@ impl PluginTrust {
     /// [`PluginsError::InUse`] if the plugin is in use. The error lists its users.
     pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
         self.check_mode()?;
-        // After this linearizable read, this member knows every provider, webhook or the like that was configured to
-        // use the plugin before this request.
+        // `load` is a linearizable read, which brings this member up to date. So the check below, that nothing uses the
+        // plugin, sees every provider or webhook that was configured before this request.
         let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
         if let Some(users) = self.all_users().await?.remove(name) {
             let name = name.to_owned();
@@ -300,8 +301,8 @@ impl PluginTrust {
         let replaces_included =
             included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
         let trusted = match &before {
-            // If the operator accepts the version that is already trusted, keep its record, and only note whether it
-            // was chosen over the version included in the program.
+            // This version is already the trusted one, so keep its stored trust record. Update only
+            // `replaces_included`, which says whether the operator prefers it to the version bundled with the program.
             Some(before) if known == Some(digest) => {
                 Trusted { replaces_included, ..before.document.clone() }
             }
@@ -311,8 +312,8 @@ impl PluginTrust {
         };
         if before.as_ref().is_none_or(|it| it.document != trusted) {
             let read = before.map_or(Revision::ZERO, |before| before.modified);
-            // Tolerate a failed write if the same version has just been accepted: a client that timed out repeats its
-            // request, and both finish together.
+            // If storing the trust record fails, succeed anyway if a concurrent request has just stored the same plugin
+            // version. That happens when a client times out and repeats its request.
             if let Err(error) = self.put(name, &trusted, read).await
                 && self
                     .load(name)
@@ -329,7 +330,8 @@ impl PluginTrust {
         Ok(Accepted { name: name.to_owned(), version: manifest.version.clone(), digest, members })
     }
 
-    /// Trusts the version that runs when a plugin is first used. Does nothing if the group already trusts a version.
+    /// Records `version` as the trusted version of its plugin, on the plugin's first use. Does nothing if the group
+    /// already trusts a version.
     pub(crate) async fn settle(&self, version: &Plugin, by: &str) -> Result<(), PluginsError> {
         let name = &version.manifest().name;
         let is_settled = self.member.peek(Space::Plugins, &key(name)).is_some();
@@ -415,8 +417,8 @@ impl Trust for PluginTrust {
 
     fn admit(&self, version: Plugin) -> Verdict<'_> {
         Box::pin(async move {
-            // In the mode `Accepted`, a changed plugin file needs no check here, because its version does not run until
-            // an operator accepts it.
+            // In `TrustMode::Accepted`, do not check here whether a changed plugin file would break a provider or
+            // webhook. The new version does not run until an operator accepts it.
             if self.mode == TrustMode::Accepted {
                 return Ok(());
             }

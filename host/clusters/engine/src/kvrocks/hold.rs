@@ -1,9 +1,9 @@
 //! Holds a Kvrocks replica: keeps it from connecting to its master.
 //!
-//! The replica gets its own topology again, at the same version, in which it follows a made-up master without slots
-//! at port 0, where nothing can listen. It stays a replica and keeps its sequence number, and still sends clients to
-//! the real masters. A wrong `masterauth` would not do: after a refusal, Kvrocks sleeps for 10 s and does not take a
-//! topology meanwhile.
+//! To do so, Portolan sends the replica a changed topology with the same version. In it, the replica follows a made-up
+//! master at port 0, where nothing can listen. The node stays a replica, keeps its sequence number, and still redirects
+//! clients to the real masters. A wrong `masterauth` would not do: after a failed login, Kvrocks sleeps for 10 s and
+//! accepts no topology meanwhile.
 
 use super::text::lines;
 use crate::info::field;
@@ -19,8 +19,8 @@ pub(super) fn is_held(info: &str) -> bool {
     field(info, "master_port") == Some("0")
 }
 
-/// The argument of `SETNODES` for the node `id`. If `is_held` is set and the node is a replica in the topology, the
-/// lines keep it from its master.
+/// Formats the topology for `CLUSTERX SETNODES` at the node `id`, one line per node. If `is_held` is set and the node
+/// is a replica, its master is replaced by a made-up one, so that it cannot replicate.
 pub(super) fn lines_for(topology: &Topology, id: &NodeId, is_held: bool) -> String {
     if !is_held {
         return lines(topology);

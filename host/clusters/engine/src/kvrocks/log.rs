@@ -8,7 +8,8 @@ use crate::forks::LogComparison;
 use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
 
-/// How many batches one request reads, and how many requests one comparison makes.
+/// How many write batches one request reads from a node's write-ahead log. A comparison of two logs makes at most
+/// `PAGES` requests.
 const PAGE: &str = "256";
 const PAGES: usize = 40;
 /// Part of the error for a sequence number beyond the end of the log.

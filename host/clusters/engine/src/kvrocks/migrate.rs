@@ -10,7 +10,7 @@ use crate::slots::SlotRange;
 const BUSY: &str = "already a migrating job";
 /// Part of the error of a source that has already sent a slot away.
 const MIGRATED: &str = "which has been migrated";
-/// Part of the error of a node that accepts no writes to a slot because it once sent it away.
+/// Text that identifies the Kvrocks error for a write to a slot that the node has earlier migrated to another node.
 const WRITE_FORBIDDEN: &str = "write forbidden phase";
 
 impl Kvrocks {

@@ -76,14 +76,15 @@ impl Kvrocks {
         probe.process = process(info);
         let mut writes = WriteProbe::of(info, probe.sequence);
         let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
-        // A server outside any cluster may belong to somebody else, so it gets no trial write.
+        // Decide whether to send a trial write, which shows whether the master still accepts writes. Never send one to
+        // a server that is in no cluster, because it may belong to somebody else.
         let is_doubtful = probe.cluster_state != ClusterState::Outside
             && !node.is_read_only
             && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
-            // Portolan may not send this node a trial write. So report that it refuses writes only if it has no room
-            // left and its sequence number has stopped growing.
+            // Portolan has read-only access to this master, so it cannot test it with a write. Report that the master
+            // refuses writes only if its storage is full and its sequence number has stopped growing.
             Role::Master
                 if node.is_read_only
                     && writes.are_doubtful(before)

@@ -13,8 +13,8 @@ use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::topology::{Role, Topology};
 
-/// How many filler writes put a replica's sequence number ahead of its master's, which forces a full copy: more than a
-/// master writes while the replica connects.
+/// How many no-op writes are added to a replica's log to push its sequence number past its master's. Kvrocks then
+/// copies all data from the master again. The number exceeds what a master writes while the replica connects.
 const LEAD: u32 = 100_000;
 /// The most batches of filler writes that are logged to get a replica's sequence number ahead of its master's, which
 /// forces a full copy.
@@ -56,8 +56,8 @@ impl Kvrocks {
     ) -> Result<u64, NodeError> {
         for _ in 0..BATCHES {
             self.pad(replica, LEAD).await?;
-            // End the filler writes with a small batch, because the check whether the forced full copy has arrived
-            // reads the last batch repeatedly.
+            // Make the last batch of no-op writes in the replica's log a small one. That batch is later read again and
+            // again, to see whether a full resync has replaced the log.
             self.pad(replica, 1).await?;
             let ours = self.sequence(replica).await?;
             if ours >= self.sequence(master).await? + u64::from(LEAD / 2) {
@@ -70,8 +70,9 @@ impl Kvrocks {
         )))
     }
 
-    /// Logs a batch that deletes the empty key of RocksDB's default column family, which Kvrocks never writes. Such
-    /// a record is two zero bytes: its type, and the length of its key.
+    /// Raises a node's sequence number by `writes` without changing its data. Each write deletes the empty key of
+    /// RocksDB's default column family, which Kvrocks never uses. Such a record is two zero bytes: its type, and the
+    /// length of its key.
     async fn pad(&self, node: &NodeAccess, writes: u32) -> Result<(), NodeError> {
         let mut batch = vec![0; 12 + 2 * writes as usize];
         batch[8..12].copy_from_slice(&writes.to_le_bytes());
@@ -80,8 +81,8 @@ impl Kvrocks {
         self.links.ask::<redis::Value>(node, &apply).await.map(drop)
     }
 
-    /// Whether the filler write that was logged at the sequence number `mark` to force a full copy is gone from the
-    /// replica's log. That shows that the full copy has arrived, because a full copy also replaces the log.
+    /// Whether a replica has completed a forced full resync. Before the resync, a no-op write was put into its log at
+    /// the sequence number `mark`. A full resync replaces the log, so that write is then gone.
     pub(super) async fn has_lost_padding(
         &self,
         replica: &NodeAccess,

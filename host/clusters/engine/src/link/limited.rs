@@ -17,7 +17,8 @@ const MAX_ANSWER: usize = 16;
 const MAX_VALUES: usize = 2_048;
 const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
 
-/// How many bytes have arrived since the last complete answer, and whether the connection has asked for users' values.
+/// State for limiting the size of a reply: the bytes received since the last complete reply, and whether the connection
+/// has sent a command that returns stored data, such as `DUMP`, which raises the limit.
 #[derive(Clone, Default)]
 pub(super) struct Unanswered(Arc<(AtomicUsize, AtomicBool)>);
 

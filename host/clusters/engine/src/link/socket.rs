@@ -49,7 +49,8 @@ pub(super) async fn open(node: &NodeAccess) -> Result<io::Result<Box<dyn Stream>
     })
 }
 
-/// Connects over TLS. The inner error is a connection failure, which says nothing about the server's configuration.
+/// Connects to a node over TLS. Returns `Ok(Err(_))` if the connection fails for a reason that says nothing about the
+/// server's configuration.
 pub(super) async fn open_tls(
     tls: &NodeTls,
     addr: &NodeAddr,
@@ -92,8 +93,8 @@ pub(super) async fn open_tls(
     }
 }
 
-/// Reads why a server closes plaintext connections right after accepting them: it has too many clients, or accepts none
-/// from other hosts. This sends no command, because a command that was already sent hides the server's message.
+/// Connects in plaintext and reads the error with which a server rejects new connections, such as "too many clients".
+/// Sends nothing, because the error can be lost if the server closes a connection that has an unread command.
 pub(super) async fn turned_away(addr: &NodeAddr) -> Option<NodeError> {
     let greeting = timeout(GREETING_TIMEOUT, async { read_line(dial(addr).await?).await });
     let words = greeting.await.ok()?.ok()?;

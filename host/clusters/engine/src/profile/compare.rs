@@ -7,8 +7,8 @@ use portolan_types::{Joined as _, Message, message};
 use super::Profile;
 use super::harmless::is_harmless;
 
-/// The share of a replica's limit, in percent, above which the data leaves no room for client and replica buffers after
-/// a promotion.
+/// A replica counts as too small to be promoted if the data would fill more than this percentage of its size limit,
+/// such as `maxmemory`. The rest is needed for client and replica buffers.
 const FULL_PERCENT: u64 = 90;
 /// Settings whose text values are known not to be secrets, and so may be shown.
 const WORDS: [&str; 16] = [
@@ -48,7 +48,8 @@ pub enum Severity {
     Unknown,
     /// Clients may notice the difference after a failover.
     Differs,
-    /// As a master, the replica would evict data or refuse writes. An operator cannot accept this difference.
+    /// The replica has too little room for its master's data: once promoted, it would evict data or refuse writes. An
+    /// operator cannot mark this finding as accepted.
     NoRoom,
 }
 

@@ -39,7 +39,8 @@ const ROLE: Names = &[
 ];
 /// Settings whose values may differ between nodes, as long as both nodes set them or neither does.
 const OWN: Names = &["cluster-announce-*", "tls-port", "save"];
-/// Limits that may be higher on the replica than on its master without harm. 0 means no limit.
+/// The names of server settings that are upper limits, and so may safely be higher on a replica than on its master. A
+/// setting with the value 0 counts as unlimited.
 #[rustfmt::skip]
 const LIMITS: Names = &[
     "maxmemory", "max-db-size", "maxclients", "databases", "cluster-databases", "proto-max-bulk-len",

@@ -21,8 +21,8 @@ pub(crate) struct ReplicaQuorum {
 }
 
 impl ReplicaQuorum {
-    /// Reads the operator's own values, whether or not the node is fenced; `None` if the node does not show its
-    /// settings.
+    /// Reads `min-replicas-to-write` and `min-replicas-max-lag` as the operator configured them, even if Portolan has
+    /// overwritten them to block the node's writes. `None` if the node does not show its settings.
     pub(crate) async fn read(
         links: &NodeConnections,
         node: &NodeAccess,
@@ -41,8 +41,8 @@ impl ReplicaQuorum {
     pub(crate) fn fence(self, others: usize) -> [Cmd; 2] {
         [
             set_quorum(others.max(1), self.encode()),
-            // Drop the replica connections: after a network partition, the master would still count its successor as
-            // connected.
+            // Disconnect the replicas, so that `min-replicas-to-write` blocks writes at once. After a network
+            // partition, the master would otherwise still count the promoted replica as connected.
             command(&["CLIENT", "KILL", "TYPE", "slave"]),
         ]
     }
@@ -79,8 +79,8 @@ impl Redis {
     }
 }
 
-/// Sets `min-replicas-to-write` and `min-replicas-max-lag` in one command, so that a fence's count is never mistaken
-/// for the operator's.
+/// Sets `min-replicas-to-write` and `min-replicas-max-lag` atomically. A special lag value shows that Portolan, not the
+/// operator, has set the count to block writes, so the two must change together.
 fn set_quorum(count: usize, max_lag: u64) -> Cmd {
     command(&["CONFIG", "SET", MIN_REPLICAS, &count.to_string(), MAX_LAG, &max_lag.to_string()])
 }

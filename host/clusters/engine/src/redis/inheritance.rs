@@ -14,9 +14,9 @@ use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 impl Redis {
-    /// Makes a replica forget its master's claim on slots that have migrated to another shard, if a node of that shard
-    /// confirms the move. Otherwise the takeover would win the slots back, and their owner would delete its keys in
-    /// them.
+    /// Before a replica is promoted, tells it which of its master's slots have migrated to another shard, if a node of
+    /// that shard confirms the move. Otherwise the promoted replica would claim those slots, and the other shard would
+    /// delete its keys in them.
     pub(super) async fn disclaim_lost_slots(
         &self,
         replica: &NodeAccess,
@@ -45,8 +45,8 @@ impl Redis {
         Ok(())
     }
 
-    /// Gives a new master the slots that had just migrated to the old master. Otherwise the old master would stay a
-    /// master for those slots.
+    /// Gives a promoted replica the slots that migrated to its old master shortly before the failover, and that it
+    /// therefore did not take over. Otherwise the old master would keep those slots and remain a master.
     pub(super) async fn claim_late_slots(
         &self,
         node: &NodeAccess,
@@ -70,7 +70,8 @@ impl Redis {
             let theirs = self.view_beside(node, old).await.filter(has_yielded);
             let late = theirs.map(|it| it.me().slots.common(&missing)).unwrap_or_default();
             for slot in late.iter() {
-                // Begin and end an import, because the end of an import raises the node's epoch.
+                // Assign the slot with `SETSLOT IMPORTING` and then `SETSLOT NODE`. That sequence raises the node's
+                // configuration epoch, so that the other nodes accept its claim on the slot.
                 self.links
                     .run(
                         node,
@@ -83,7 +84,8 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// Reads `CLUSTER NODES` at another node of the topology; `None` unless that node answers promptly.
+    /// Reads `CLUSTER NODES` at `member`, logging in with the credentials of `node`. `None` unless `member` answers
+    /// promptly.
     pub(super) async fn view_beside(
         &self,
         node: &NodeAccess,

@@ -51,8 +51,8 @@ impl Redis {
         let (source, target) = self.both_views(transfer).await?;
         let deadline = Instant::now() + SLICE;
         let (mut moved, mut keys) = (SlotSet::default(), 0);
-        // If `slots` is only part of this migration's slots, the server's atomic migration moves the rest, so the
-        // migration is not finished here.
+        // This function moves only `slots`, key by key. If the transfer has further slots, report it as still running:
+        // the server's atomic slot migration moves those later.
         let mut state = match *slots == transfer.slots.into() {
             true => MigrationState::Succeeded,
             false => MigrationState::Running,
@@ -139,7 +139,8 @@ impl Redis {
 
     /// Moves some keys of a slot and returns how many; 0 if there are none left in any database.
     async fn move_keys(&self, transfer: &Transfer, slot: u16) -> Result<u64, NodeError> {
-        // Pipeline both requests to save a round trip: there are many slots, and most servers use only database 0.
+        // Ask for the list of databases and for the slot's keys in database 0 in one pipeline. Most servers use only
+        // database 0, so this usually saves a round trip for each slot.
         let mut look = Pipeline::new();
         look.cmd("INFO").arg("keyspace");
         look.add_command(keys_in_slot(slot));

@@ -29,7 +29,8 @@ pub(super) struct Handshake {
     bus_port: Option<u16>,
     /// The provisional id under which `CLUSTER NODES` lists the handshake; `None` while it is not listed.
     id: Option<String>,
-    /// Completes when the other node closes the connection on which it was identified.
+    /// Completes when the node that is being introduced with `CLUSTER MEET` closes the connection on which Portolan
+    /// checked its id.
     member_ended: BoxFuture<'static, ()>,
 }
 
@@ -128,8 +129,8 @@ impl Redis {
         };
         let access = node.to(&member.addr);
         let member_ended = self.links.closed(&access).boxed();
-        // Set the other node's first configuration epoch before the two nodes meet. A node refuses a first epoch once
-        // it knows another node, so it would be too late when that node gets its own topology.
+        // Set the other node's initial configuration epoch before sending `CLUSTER MEET`. Redis refuses
+        // `CLUSTER SET-CONFIG-EPOCH` once a node knows any other node.
         if self.set_first_epoch(&access, &there, topology).await.is_err() {
             return Ok(None);
         }
@@ -166,7 +167,8 @@ impl Redis {
     }
 }
 
-/// Updates the provisional id of each open handshake from `listed`, the node's answer to `CLUSTER NODES`.
+/// During a `CLUSTER MEET` handshake, Redis lists the peer under a temporary random id. This looks up each handshake in
+/// `open` by its address in `listed`, the output of `CLUSTER NODES`, and stores that id.
 fn note_ids(open: &mut [Handshake], listed: &str) {
     let listed = Vec::from_iter(handshakes(listed));
     for handshake in open {

@@ -64,8 +64,8 @@ impl Redis {
     }
 
     async fn start_atomic(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // Restore the source's `masterauth`, with which it logs in to the target. The password may still have the
-        // prefix that kept the source from its master when it was a replica.
+        // Restore the source's `masterauth`, with which it logs in to the target. While the source was a replica,
+        // Portolan may have made that password invalid on purpose, to stop it from replicating.
         self.restore_password(&transfer.source).await?;
         let (first, last) = (transfer.slots.first(), transfer.slots.last());
         let mut command = Cmd::new();
@@ -80,7 +80,8 @@ impl Redis {
         let info: String = self.ask(&transfer.source, &["INFO", "keyspace"]).await?;
         let words = ["CONFIG", "GET", "cluster-databases"];
         let setting: Vec<String> = match self.ask(&transfer.target, &words).await {
-            // If `CONFIG` is forbidden, the target itself reports the problem later.
+            // If `CONFIG` is forbidden, skip this check that the target has enough databases. The target reports a
+            // missing database itself during the migration.
             Err(NodeError::Refused(_)) => return Ok(()),
             setting => setting?,
         };
@@ -168,7 +169,8 @@ impl Redis {
         if self.is_under_way(transfer, &open).await? {
             return self.key_by_key(transfer, &open).await.map(Some);
         }
-        // No half-moved slot is left, or the source has restarted. Move the remaining slots with an atomic migration.
+        // No key-by-key move is under way that would have to be finished first, so move the remaining slots with the
+        // server's atomic slot migration.
         self.start_atomic(transfer).await?;
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         Ok(Some(Migration::new(slots, to, MigrationState::Running)))

@@ -28,9 +28,9 @@ const KEYS_AT_ONCE: usize = 1_000;
 const MARK_SOURCE: Duration = Duration::from_secs(1);
 
 impl Redis {
-    /// The commands that mark slots as migrating at a replica that takes over: those of its master's slots that a
-    /// migration's target is importing. Only targets are asked, because Redis also marks a slot as *importing* if it
-    /// starts up with keys of that slot, as from an old snapshot.
+    /// Builds the `SETSLOT MIGRATING` commands that let a promoted replica continue its old master's slot migrations. A
+    /// slot is included if the migration's target lists it as importing. Other nodes are not asked, because Redis also
+    /// lists a slot as importing if it finds keys of that slot at startup, as from an old snapshot.
     pub(super) async fn marks_for(
         &self,
         replica: &NodeAccess,
@@ -59,7 +59,8 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
         let (mut pushed, marked_by) = (Pushed::Unchanged, Instant::now() + MARK_SOURCE);
-        // Only masters are changed: a Valkey replica shows the marks of its master, and refuses to change them.
+        // Correct the state of importing slots only at masters. A Valkey replica lists its master's importing slots
+        // too, but refuses `CLUSTER SETSLOT`.
         for slot in view.me().importing.iter().filter(|_| view.me().role == Role::Master) {
             let range = SlotRange::single(slot);
             let mut members = topology.members.iter();
@@ -85,9 +86,9 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// Whether a node marks a slot as importing although the owner is not sending it. The node's keys in that slot date
-    /// from before the slot left the node. A migration would mistake them for moved keys and prefer them to the
-    /// owner's.
+    /// Whether a node lists a slot as importing although the slot's owner is not migrating it. Any keys that the node
+    /// has in that slot are then stale, from a time when it owned the slot. A later migration would wrongly prefer them
+    /// to the owner's keys.
     async fn is_leftover(
         &self,
         node: &NodeAccess,
@@ -123,8 +124,8 @@ impl Redis {
         if !is_idle || keys == 0 || self.keys_in(node, 0, &elsewhere).await? != keys {
             return Ok(false);
         }
-        // Keep the stale keys if the slots' owner has none: the owner may have lost its data, and they would be the
-        // last copy.
+        // Do not delete this node's leftover keys of migrated slots if the slots' new owner has no keys in them. The
+        // owner may have lost its data, which would make these keys the last copy.
         for owner in &topology.members {
             let slots = elsewhere.common(&owner.slots);
             if !slots.is_empty()

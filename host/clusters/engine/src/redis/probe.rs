@@ -89,7 +89,8 @@ fn limit_error(info: &str) -> Option<WriteRefusal> {
     Some(WriteRefusal { reason: reason.to_owned(), is_storage: false })
 }
 
-/// The size of the append-only file, as it would be after a restart.
+/// The size of the append-only file, adjusted so that a restart does not change it: buffered writes are added, and a
+/// base snapshot without keys is subtracted. `None` during a rewrite.
 fn log_bytes(info: &str) -> Option<u64> {
     let bytes = |name| number::<u64>(info, name);
     let empty = bytes("aof_base_size").filter(|it| *it <= Lineage::EMPTY_BASE_BYTES);
@@ -132,7 +133,8 @@ mod tests {
         assert_eq!(lineage(&info(-1)).unwrap().parent, None);
     }
 
-    /// The file sizes in this test are those that Redis 7.0 reports.
+    /// A server may count the empty base snapshot of its append-only file differently before and after a restart. That
+    /// must not look like growth of the file. The sizes are those that Redis 7.0 reports.
     #[test]
     fn a_file_keeps_its_size_however_the_server_counts_an_empty_base() {
         let with = |size: u64, base: u64| {

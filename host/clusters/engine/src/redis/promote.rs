@@ -48,7 +48,8 @@ enum OldMaster {
     Itself,
     /// A different server answers at the old master's address.
     Another,
-    /// The server is loading its data or is stuck in a script. It still answers the other nodes.
+    /// The old master is loading its data or is stuck in a script. It serves no clients, but still answers on the
+    /// cluster bus, so the other nodes do not see it as failed.
     Stuck,
     /// No server answers, or the server does not return its id.
     Silent,
@@ -59,7 +60,8 @@ struct Successor {
     view: GossipView,
     /// Whether the replica should try an election before a `TAKEOVER`.
     tries_election: bool,
-    /// The migrations whose half-moved slots have to be marked at the replica: see [`Topology::imports`].
+    /// The running slot migrations, each with its slots and its target node. The replica has to continue those of its
+    /// master after the takeover. See [`Topology::imports`].
     imports: Vec<(SlotRange, NodeId)>,
 }
 
@@ -67,8 +69,8 @@ impl Redis {
     /// Promotes a replica in place of its master. `is_decided` means that Portolan has chosen this node. In that case
     /// the old master, if reachable, is paused until the replica has all of its writes.
     ///
-    /// Without `is_decided`, this node was the master until the nodes replaced it in their own election. It stays a
-    /// replica as long as the elected master is up, because the nodes' decision is newer than Portolan's.
+    /// Without `is_decided`, the node is a replica because the cluster has elected another master on its own. The
+    /// promotion is then refused as long as that master is up, because the election is newer than Portolan's topology.
     pub(super) async fn promote(
         &self,
         node: &NodeAccess,
@@ -101,8 +103,8 @@ impl Redis {
                      failed"
                 )))
             }
-            // A master that is loading or stuck in a script still answers the other nodes. So keep the master that the
-            // nodes have elected, unless Portolan has chosen this replica.
+            // The current master is loading or stuck in a script, but the other nodes still see it as alive. Respect
+            // their election of that master: refuse the promotion unless Portolan has explicitly chosen this replica.
             OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
             OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
                 // Read `CLUSTER NODES` again: the nodes may have elected another replica during the wait for a hung
@@ -117,7 +119,8 @@ impl Redis {
         }
     }
 
-    /// Finds out whether the node `id` or another server answers at `addr`, logging in with the credentials of `near`.
+    /// Finds out whether the node `id` or another server answers at `addr`. `near` is any node of the same cluster, and
+    /// supplies the login.
     async fn who_is_at(&self, addr: &NodeAddr, id: &NodeId, near: &NodeAccess) -> OldMaster {
         let access = near.to(addr);
         let answer = self.ask::<String>(&access, &["CLUSTER", "MYID"]);
@@ -164,8 +167,8 @@ impl Redis {
     }
 
     /// Pauses a master, and promotes its replica once the replica has all writes. `stall` receives the length of the
-    /// pause. `topology` is needed only if the shard takes part in a migration. Without `topology`, the replica takes
-    /// over without an election, which spares clients the wait for the other masters' votes.
+    /// pause. Pass `topology` only if the shard takes part in a slot migration. With `None`, the replica always takes
+    /// over without an election, which spares clients the wait for votes.
     pub(super) async fn switch_in_turn(
         &self,
         node: &NodeAccess,
@@ -223,8 +226,9 @@ impl Redis {
         switched
     }
 
-    /// Waits until gossip has told a new replica the slots of its master. Before that, Valkey 9 would take over only the slots in
-    /// which it has keys, and the old master would delete those keys and keep the other slots.
+    /// Waits until a new replica has learnt through gossip which slots its master serves. An earlier failover would
+    /// lose data on Valkey 9: the replica would claim only the slots in which it has keys, and the old master would
+    /// delete its own keys in them and keep the remaining slots.
     async fn hears_of_slots(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + GOSSIP;
         loop {
@@ -365,8 +369,9 @@ impl Redis {
     }
 }
 
-/// Whether an automatic failover has accepted the loss of the last writes of this replica's master. A manual failover
-/// must lose no write, even if the master is unreachable at the moment.
+/// Whether an automatic failover has given up this replica's master as dead, so that the replica may be promoted
+/// without the master's last writes. False for a manual failover, which must lose no write even if the master is
+/// unreachable.
 pub(super) fn has_given_up_master(view: &GossipView, topology: &Topology) -> bool {
     let master = view.me().master.as_ref();
     topology.histories.iter().any(|it| Some(&it.id) == master && it.shared_up_to.is_some())

@@ -58,8 +58,8 @@ impl Redis {
             ))
         })?;
         let view = self.view_of(node, id).await?;
-        // Keep the replica that is being promoted from reconnecting to its failed master meanwhile. That master may
-        // restart at any moment, and the replica would copy whatever data it has left.
+        // During the promotion of a replica, stop it from reconnecting to its failed master. That master may restart at
+        // any moment with little or no data, and the replica would copy that state.
         let is_exposed = topology.appointed.contains(id) && has_given_up_master(&view, topology);
         let is_held_here = is_exposed
             && self.is_held(node).await == Ok(false)
@@ -119,7 +119,8 @@ impl Redis {
     ) -> Result<Pushed, NodeError> {
         let id = &member.id;
         let followed = self.follow_sources(node, view, topology).await?;
-        // A replaced master keeps its fence until it has become a replica.
+        // Set `min-replicas-to-write` at once only on a node that is to be a master. On a replaced master, that setting
+        // blocks writes, and must stay until the node has become a replica.
         if member.master.is_none() {
             self.set_write_quorum(node, topology).await?;
         }
@@ -184,9 +185,9 @@ impl Redis {
         )))
     }
 
-    /// Makes a node forget the nodes of a foreign cluster that it has met. While it knows them, it treats their claims
-    /// on its slots as newer than its own. The master that the node follows is skipped, because it cannot be forgotten
-    /// yet.
+    /// Sends `CLUSTER FORGET` for each peer that a node knows but that is not in the topology. Otherwise the node could
+    /// lose its slots to such a peer from a foreign cluster. The node's own master is skipped, because Redis refuses to
+    /// forget it.
     async fn part(
         &self,
         node: &NodeAccess,
@@ -260,8 +261,8 @@ impl Redis {
                 Err(error @ NodeError::Refused(_)) => error,
                 Err(error) => return Err(error),
             };
-            // A concurrent topology update (from an API request or from the leader) may have just given the node these
-            // slots.
+            // `ADDSLOTSRANGE` was refused. That is no error if the node has the slots by now, because a concurrent
+            // topology update may have just assigned them.
             let now = self.view_of(node, &member.id).await?;
             return match free.without(&now.me().slots).is_empty() {
                 true => Ok(Pushed::Unchanged),
@@ -293,8 +294,9 @@ impl Redis {
         }
     }
 
-    /// Turns a node that follows a master of another shard into an empty master again. Without `force`, a node that
-    /// follows a master unknown to Portolan is left alone, because that master may have replaced it.
+    /// Resets a node that replicates a master of another shard, which makes it an empty master. Without `force`, this
+    /// is refused if Portolan does not know that master, because a failover may have made it the node's rightful
+    /// successor.
     async fn free(
         &self,
         node: &NodeAccess,
@@ -400,9 +402,9 @@ impl Redis {
         }
     }
 
-    /// Whether a replaced master would lack keys after a partial resync from its successor. A replaced master deletes
-    /// its keys if its successor has other slots than it had. Redis 7.0 does not record that in its replication
-    /// history, so the successor would send only the writes made since the failover.
+    /// Whether a demoted master needs a full resync, because a partial resync would leave it without keys. On demotion,
+    /// a master deletes its keys if the new master's slots differ from its own. Redis 7.0 keeps its replication offset
+    /// nevertheless, so the new master would send only the writes since the failover.
     async fn would_miss_keys(
         &self,
         node: &NodeAccess,
@@ -411,7 +413,8 @@ impl Redis {
         topology: &Topology,
     ) -> Result<bool, NodeError> {
         let member = |id: &NodeId| topology.members.iter().find(|it| it.id == *id);
-        // The replaced master may already follow the master of the shard that got its last slots.
+        // Also check a demoted master that is already a replica. A master that loses its last slots to another shard
+        // starts to follow that shard's master by itself.
         let followed = view.me().master.as_ref().and_then(member);
         let is_apart =
             view.me().role == Role::Master || followed.is_some_and(|it| it.role == Role::Master);
@@ -431,7 +434,8 @@ impl Redis {
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
     let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();
-    // The replaced master may have been removed from the topology before its replica has taken over.
+    // A replica that Portolan has chosen for promotion also counts as following its own shard's old master if that
+    // master has already been removed from the topology.
     let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
     replaced.any(|member| Some(&member.id) == followed)
         || is_removed && topology.appointed.contains(id)

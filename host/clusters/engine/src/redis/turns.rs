@@ -8,17 +8,19 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::names::NodeId;
 
-/// The kinds of permit that a handover from a master to its replica acquires, in this order.
+/// The kinds of semaphore permit that limit concurrent planned failovers. A failover acquires one of each kind, in the
+/// order of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Turn {
-    /// The permit that allows one handover of the master role at a time for each replica. An API request and a repair
-    /// may both attempt one, and the first to give up would end the master's write pause, on which the other relies.
+    /// Allows only one planned failover to a given replica at a time. Otherwise an API request and an automatic repair
+    /// could both pause the same master, and the first to give up would unpause it while the other still needs the
+    /// pause.
     Replica,
     /// At most two paused masters at a time in a cluster, so that a paused master waits for at most one other handover.
     Pause,
-    /// One promotion at a time in a cluster, because masters vote once per epoch. Also, if two replicas take over under
-    /// the same epoch without a vote, one of them raises its epoch later, and may then win its slots back from a newer
-    /// master that has taken writes.
+    /// Allows only one promotion at a time in a cluster, because masters vote only once per epoch. It also keeps two
+    /// replicas from taking over with the same epoch. Redis resolves such a collision later by raising one node's
+    /// epoch, which could let that node override a newer failover and lose writes.
     Epoch,
 }
 
@@ -30,8 +32,8 @@ type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 
 impl Turns {
-    /// Waits for a permit to hand a master's role over to a replica. For a permit per replica, `id` is the replica's
-    /// id. For a permit per cluster, it is the lowest node id in the cluster.
+    /// Waits for a permit of the kind `turn`, which a planned failover needs. `id` selects the semaphore: pass the
+    /// replica's id for `Turn::Replica`, and otherwise the lowest node id in the cluster.
     pub(super) async fn take(&self, turn: Turn, id: &NodeId) -> Option<OwnedSemaphorePermit> {
         // Acquiring cannot fail, because these semaphores are never closed.
         self.queue(turn, id).acquire_owned().await.ok()

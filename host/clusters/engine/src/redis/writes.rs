@@ -22,7 +22,8 @@ const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 
 struct LastWrite {
     state: DataState,
-    /// The node's replication offset when a probe first saw this fingerprint of its data (`state`).
+    /// The node's replication offset at the first probe that showed its data in the current state, that is, just after
+    /// the last write.
     sequence: u64,
     probed_at: Instant,
 }

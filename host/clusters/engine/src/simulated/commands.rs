@@ -67,7 +67,8 @@ pub(super) struct Session {
     is_logged_in: bool,
     /// Whether the connection's last command was `ASKING`.
     is_asking: bool,
-    /// Whether the client has sent `READONLY`. A guess, not recorded: a replica then answers for any slot.
+    /// Whether the client has sent `READONLY`. A simulated replica then answers for any slot. This behaviour is
+    /// assumed, and was not checked against a real server.
     reads_replica: bool,
     name: String,
     /// The commands since `MULTI`.

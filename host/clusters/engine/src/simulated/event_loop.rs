@@ -23,7 +23,8 @@ pub(super) struct Connection {
     readable_as: u64,
     /// The replies in the server's buffer.
     pub(super) unsent: Vec<Reply>,
-    /// The replies that the client reads as soon as its route is open.
+    /// The replies that the server has sent and the client has not read yet. The client can read them only while the
+    /// simulated network connects the two.
     pub(super) sent: VecDeque<Reply>,
     pub(super) is_accepted: bool,
     /// Whether the server has closed the connection.

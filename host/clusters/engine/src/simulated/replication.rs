@@ -47,7 +47,8 @@ pub(super) struct Link {
     arriving: VecDeque<(Instant, Packet)>,
     is_up: bool,
     pub(super) heard_at: Instant,
-    /// The offset in an acknowledgement that the master has not read yet.
+    /// The replication offset that the replica has acknowledged (`REPLCONF ACK`), while the master has not read that
+    /// message yet.
     acknowledgement: Option<u64>,
 }
 

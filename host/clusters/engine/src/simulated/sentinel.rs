@@ -19,7 +19,8 @@ const HELLO: &str = "__sentinel__:hello";
 const TICKS_PER_HELLO: u64 = 2 * TICKS_PER_SECOND;
 /// How long a node may have the wrong role or the wrong master before a Sentinel corrects it.
 const CORRECT_AFTER: Duration = Duration::from_secs(8);
-/// A master that reports the role of a replica counts as down after this time plus `down-after-milliseconds`.
+/// A Sentinel considers its monitored master down once that server has reported itself as a replica for this time plus
+/// `down-after-milliseconds`.
 const DEMOTED_FOR: Duration = Duration::from_secs(20);
 /// The simulated Sentinels' `failover-timeout`.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -45,7 +45,7 @@ impl Release {
 /// What a server writes to its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Persistence {
-    /// The server writes only the full copies that it receives as a replica.
+    /// Persistence is off. The server writes to its disk only when it receives a full resync as a replica.
     Nothing,
     /// The server writes a snapshot every ten seconds, and when it shuts down.
     Snapshots,

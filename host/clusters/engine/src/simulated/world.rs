@@ -56,9 +56,9 @@ pub struct ServerView {
 }
 
 impl World {
-    /// Creates an empty world, which receives all connections that the engines make on this thread until the runtime
-    /// ends. The runtime must have one thread. `log` gets a line for each change that Portolan makes, and each change
-    /// of a role.
+    /// Creates an empty simulated network of servers. Until the runtime ends, every connection that Portolan opens to a
+    /// node on this thread goes to this simulation. The runtime must have one thread. `log` gets a line for each change
+    /// that Portolan makes, and each change of a role.
     pub fn install(seed: u64, log: impl Fn(String) + Send + 'static) -> Self {
         let state = Mutex::new(State::new(seed, Box::new(log)));
         let world = Self(Arc::new(Shared { state, bell: Notify::new() }));

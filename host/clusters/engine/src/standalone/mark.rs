@@ -37,12 +37,12 @@ pub(crate) const KVROCKS_MARK: [&str; 2] = [TAG.0, VERSION.0];
 /// paused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mark {
-    /// The node's random identifying tag and its topology version; `None` if the node never got them, or has forgotten
-    /// them.
+    /// The random number that identifies the node, and its topology version. Portolan stores both in the node's
+    /// settings. `None` if the settings do not have them.
     stamp: Option<(u64, u64)>,
     pub(super) is_paused: bool,
     directory: String,
-    /// The operator's part of the process title; none for Kvrocks.
+    /// The setting `proc-title-template` without the words that Portolan adds to it. `None` for Kvrocks.
     title: Option<String>,
 }
 
@@ -116,8 +116,8 @@ impl Mark {
     }
 }
 
-/// The id under which a server joins a replica set: the id from its probe, with the leading digits replaced by a new
-/// random tag.
+/// Creates the node id for a server that joins a replica set. It replaces the leading digits of `probed`, the id read
+/// from the server, with a new random number by which Portolan recognises the server later.
 pub fn tagged_anew(probed: &NodeId) -> NodeId {
     let tag = rand::random_range(BASE..2 * BASE);
     let id = format!("{tag:08x}{}", &probed.as_str()[TAG_DIGITS..]);

@@ -27,30 +27,32 @@ impl Standalone {
 
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
-                // Count lost writes by the replication offset only if a replica has followed this process. If none has,
-                // the offset says nothing about which writes the shard has.
+                // Estimate the lost writes from the replication offset only if this master has had a replica since it
+                // started. Otherwise its offset does not show which writes were replicated.
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
-                // The node knew that it was a replica, so someone other than Portolan has promoted it.
+                // The node's topology is current and makes it a replica, so someone other than Portolan has promoted
+                // it. Count its writes from the offset of that promotion.
                 None => probe.lineage.as_ref().and_then(|it| Some(it.parent.as_ref()?.1)),
             },
             _ => None,
         };
         let calls = since_start.writes;
-        // Ask the new master for its replication history only if that could lower the count of lost writes, because the
-        // master may not answer.
+        // The new master's replication history can show that it has some of this node's writes, which are then not
+        // lost. Ask for it only if that is possible, because the master may not answer.
         let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
         let master = topology
             .master_of(&history.id)
             .filter(|_| calls > 0 && (was_replica || shared.is_some()));
         let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
         let both = master.as_ref().zip(probe.lineage.as_ref());
-        // The node may have branched off the current master's history: a promotion command can wait in a stalled
-        // replica's socket, and run after the failover was cancelled.
+        // If the node was promoted while it replicated the current master, count its writes from the offset of that
+        // promotion. This happens when a promotion command waits in a stalled replica's socket, and runs after the
+        // failover was cancelled.
         let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
-                // The new master may have received more of this node's writes between the failover decision and its
+                // Do not count writes as lost that the new master still received between the failover decision and its
                 // promotion.
                 let shared =
                     shared.max(both.map_or(0, |(master, own)| master.continues_up_to(own)));
@@ -60,8 +62,8 @@ impl Standalone {
         };
         Ok((writes > 0).then_some(StrayWrites {
             writes,
-            // Add the number of executed write commands to the replication offset, because the offset of a master
-            // without replicas does not advance.
+            // `sequence` has to grow with every write. The replication offset of a master without replicas does not, so
+            // add the number of executed write commands.
             sequence: probe.sequence + calls,
             has_topology: false,
         }))

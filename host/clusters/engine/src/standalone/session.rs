@@ -33,18 +33,19 @@ const PAUSE_MS: &str = "31536000000";
 /// How long a restarted master is paused, in milliseconds. The pause expires by itself in case no leader comes to check
 /// the master.
 const RESTART_PAUSE_MS: &str = "60000";
-/// A restarted server that does not answer within this time is assumed to be loading its data. It may then start taking
-/// writes before it answers a second request.
+/// A restarted server that does not answer within this time is assumed to be loading its data. It is then sent a write
+/// pause at once, because it could accept writes before Portolan has read its answer.
 const SLOW_START: Duration = Duration::from_millis(100);
-/// How long, in milliseconds, a slowly starting server is paused before it has been identified. It serves no client
-/// yet, and this pause is the only command that goes to an unidentified server.
+/// The length, in milliseconds, of the `CLIENT PAUSE` that keeps a slowly restarting master from accepting writes while
+/// Portolan checks its identity. This is the only command that changes an unidentified server, and is harmless because
+/// the server serves no client yet.
 const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
-/// How many times, and at what interval, `SLAVEOF` is retried while Kvrocks still lists the new master as its own
-/// replica. Its clients are disconnected meanwhile, because it answers none of them for up to a second as it changes
-/// its master.
+/// How many times, and at what interval, `SLAVEOF` is retried at a Kvrocks node that refuses it because it still lists
+/// the new master as its own replica. Portolan disconnects the node's clients meanwhile, because the node answers
+/// nothing for up to a second when it changes its master.
 const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 
 /// A change to make at a standalone node.
@@ -82,8 +83,9 @@ impl Standalone {
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
-            // Let this brief `CLIENT PAUSE` of the restarted server expire, because `CLIENT UNPAUSE` would also end any
-            // other pause. A refusal can be ignored: the longer pause that follows would be refused too.
+            // The restarted server is slow to answer, so pause its writes briefly. The pause is left to expire, because
+            // `CLIENT UNPAUSE` would also end any other pause. An error from this `CLIENT PAUSE` is ignored, because
+            // the main pause below would fail too.
             Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
@@ -92,8 +94,8 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
-            // A server without Portolan's identifying tag can be recognised only by its data. The caller keeps
-            // retrying, and each retry renews the pause, until the data is loaded.
+            // The server's settings lack the id that Portolan stored there, so the server can be identified only by its
+            // data. While the data is loading, renew the write pause and have the caller retry.
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
@@ -103,8 +105,8 @@ impl Standalone {
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
         let name = command(&["CLIENT", "SETNAME", CLIENT_NAME]);
         match link.run(node, [pause, name].into_iter().chain(mark.commands())).await {
-            // While Redis 6 loads its data, it accepts `CLIENT PAUSE` but refuses the setting in which Portolan flags
-            // the node as paused. A topology update needs that flag to end the pause, so have the caller retry.
+            // While Redis 6 loads its data, it accepts `CLIENT PAUSE` but refuses the `CONFIG SET` with which Portolan
+            // records the pause. Without that record, Portolan would not end the pause later. So have the caller retry.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
             }
@@ -152,8 +154,8 @@ struct Session<'a> {
 impl Session<'_> {
     async fn run(&mut self, change: NodeOperation<'_>) -> Result<(), NodeError> {
         let is_master = self.before.role == Role::Master;
-        // A replica that has forgotten its role in a restart reports that it is a master. So a node without a topology
-        // version in its settings counts as a replica.
+        // Treat a node without a topology version in its settings as a replica, even if it reports that it is a master.
+        // It may be a replica that has lost its configuration in a restart.
         let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
         match change {
             NodeOperation::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
@@ -255,8 +257,9 @@ impl Session<'_> {
         commands.cmd("SLAVEOF").arg(&master).ignore();
         commands.cmd("INFO").arg("replication");
         let changes_role = [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master);
-        // Do not disconnect the clients of a Kvrocks node with TLS: it leaves a killed connection open and stops
-        // answering on it. A `READONLY` error serves a client better.
+        // On a role change, disconnect the node's clients, so that they look up the master again. Skip this for Kvrocks
+        // with TLS, which leaves a killed connection open and silent. Its clients are better off with the `READONLY`
+        // error that a replica gives for a write.
         let can_disconnect = matches!(self.engine, Standalone::Redis(_)) || self.node.tls.is_none();
         if changes_role && can_disconnect {
             // Pass `SKIPME yes`: without it, Kvrocks, unlike Redis, would close this connection too.
@@ -272,8 +275,9 @@ impl Session<'_> {
                 Err(NodeError::Refused(reason))
                     if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
                 {
-                    // Disconnect the node's replicas only once the new master has stopped being a replica: a replica
-                    // that loses its link sleeps for a second, and cannot take over meanwhile.
+                    // This node refuses to follow the new master while it lists that master as its own replica. Drop
+                    // its replica connections, but only after the new master's promotion: a disconnected Kvrocks
+                    // replica sleeps for a second, which would delay the promotion.
                     if !self.is_replica(master).await {
                         self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])]).await?;
                     }
@@ -313,8 +317,8 @@ impl Session<'_> {
             self.close_other_sessions().await?;
         }
         self.stop_writes().await?;
-        // A concurrent change may have read the old topology version and lifted the fence, so fence again if there was
-        // such a change.
+        // Stop the writes again if another Portolan connection was changing this node. That connection may have applied
+        // an older topology, in which the node is still the master, and so allowed writes again.
         if self.close_other_sessions().await? {
             self.stop_writes().await?;
         }
@@ -329,8 +333,9 @@ impl Session<'_> {
                 self.send(self.mark.commands()).await
             }
             Standalone::Redis(_) => {
-                // Try a pause of 1 ms first, to find out whether pausing is allowed. The long pause and the flag that
-                // records it in the node's settings must be set together or not at all.
+                // Send a 1 ms pause first, which fails if this user may not run `CLIENT PAUSE`. The next request sets
+                // both the long pause and a flag that records it. If only its pause were refused, the flag would
+                // wrongly show the node as paused.
                 self.send([pause("1")]).await?;
                 self.mark.is_paused = true;
                 self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands())).await
@@ -355,8 +360,8 @@ impl Session<'_> {
         }
     }
 
-    /// Stores the identity and topology version in the node's settings, and clears the flag that records a pause. The
-    /// same request ends any pause, so that a paused node always has that flag.
+    /// Stores the node's identity and topology version in its settings, and ends any write pause. The flag that records
+    /// the pause is cleared in the same request, so that the flag and the pause stay consistent.
     async fn write_mark(&mut self) -> Result<(), NodeError> {
         self.mark.is_paused = false;
         let mut commands = self.mark.commands();

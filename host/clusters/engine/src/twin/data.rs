@@ -18,7 +18,7 @@ type SlotKey = (u16, Arc<str>);
 #[derive(Debug)]
 enum Mutation {
     Put(SlotKey, Arc<str>),
-    /// The keys of these slots are deleted.
+    /// A log entry that deletes all of the fake node's keys in these slots.
     Clear(SlotSet),
     /// The marker that a node with `use-rsid-psync` logs when it starts.
     Start,

@@ -16,7 +16,7 @@ pub(super) struct Export {
     pub(super) state: MigrationState,
     /// The time at which the source will have sent the last key.
     pub(super) ends_at: Instant,
-    /// Whether the target has accepted the migration.
+    /// Whether the source has connected to the migration's target node, and the target has begun to import the slots.
     pub(super) is_connected: bool,
     pub(super) reason: Option<String>,
 }

@@ -129,7 +129,7 @@ fn send(
         (_, Liveness::Up) if !target.is_full => {}
         _ => return Err("the target takes nothing"),
     }
-    // A source that has sent its last key completes the migration even if it becomes a replica.
+    // A slot migration fails if its source node becomes a replica, unless the source has already sent its last key.
     let has_sent_all = export.is_connected && Instant::now() + LEAST >= export.ends_at;
     let is_stopped = source.role() == Role::Slave && !has_sent_all;
     if is_stopped || target.role() == Role::Slave || target.membership.is_none() {

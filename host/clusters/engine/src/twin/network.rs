@@ -20,7 +20,7 @@ pub(super) struct TwinNetwork {
     pub(super) nodes: HashMap<NodeAddr, TwinNode>,
     /// For each node, all nodes that have ever been its replicas.
     followers: HashMap<NodeAddr, BTreeSet<NodeAddr>>,
-    /// The sources of running migrations.
+    /// The addresses of the nodes that are migrating slots to another node.
     pub(super) sending: Vec<NodeAddr>,
     pub(super) pace: u32,
     /// How many addresses have been given out, which numbers the nodes.

@@ -84,8 +84,8 @@ pub(super) struct ProcessState {
     pub(super) sent: Vec<(SlotRange, NodeAddr)>,
     /// Slots that this node has received, and that no topology gives to it yet.
     pub(super) received: SlotSet,
-    /// The slots that this node migrated away last. It refuses writes to them until they migrate back, whatever a
-    /// topology says.
+    /// The slot range of this node's most recent outgoing migration. Like Kvrocks, the node refuses writes to that
+    /// range until it is migrated back, even if a topology assigns the range to the node.
     pub(super) closed: Option<SlotRange>,
     /// Whether the node keeps no topology on its disk.
     pub(super) is_volatile: bool,
@@ -293,8 +293,8 @@ impl TwinNode {
         }
         self.run.received = SlotSet::default();
         let is_master = membership.me().role == Role::Master;
-        // Delete the keys of slots that have migrated away. A replica does so too, and its sequence number then counts
-        // writes that its master does not have.
+        // Delete the keys of slots that have migrated away. As in Kvrocks, a replica does this itself too. The deletion
+        // is a local write, so it raises the replica's sequence number independently of its master.
         self.data.clear(given.without(&membership.me().slots));
         if !is_master {
             // A replica forgets to which slots it refused writes. This is a guess, not recorded from Kvrocks.

@@ -25,7 +25,7 @@ use crate::topology::{Pushed, Topology};
 const MOST_DELAY_MS: u64 = 4;
 
 impl Twin {
-    /// Runs an action that concerns one node alone.
+    /// Simulates a request to a fake node: waits until the node is responsive, then calls `act` with that node's state.
     pub(super) async fn on<T>(
         &self,
         node: &NodeAccess,
@@ -34,7 +34,8 @@ impl Twin {
         self.at(node, |network| network.nodes.get_mut(&node.addr).map(act).ok_or_else(gone)).await
     }
 
-    /// Runs an action at a node, as soon as the node answers.
+    /// Simulates a request to a fake node: waits until the node is responsive, then calls `act` with the state of the
+    /// whole fake network.
     pub(super) async fn at<T>(
         &self,
         node: &NodeAccess,

@@ -11,12 +11,13 @@ use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::topology::{Pushed, Role, Topology};
 
-/// By how many filler writes a replica's sequence number gets ahead of its master's, which forces a full copy.
+/// How many no-op writes are added to a replica's log to force a full resync. Kvrocks does a full resync when a
+/// replica's sequence number is ahead of its master's.
 const LEAD: u64 = 100_000;
 
 impl Twin {
-    /// Forces a full copy by padding the replica's log beyond its master's. Returns the sequence number of the last
-    /// padding.
+    /// Forces a full resync by adding no-op writes to the replica's log until its sequence number is ahead of its
+    /// master's. Returns the sequence number of the last such write.
     pub(super) async fn force_full_sync(
         &self,
         replica: &NodeAccess,

@@ -34,8 +34,8 @@ async fn a_kill_that_waits_behind_a_write_drops_its_reply() {
     world.set_stalled(server, true);
     let written = send(writer, &["SET", "key", "value"]).await;
     let killed = send(killer, &["CLIENT", "KILL", "TYPE", "normal"]).await;
-    // A client can still connect while the server is stalled. Its connection survives the `CLIENT KILL`, because the
-    // server has not accepted it yet.
+    // Connect one more client while the server is stalled. The `CLIENT KILL` that is already queued does not close this
+    // connection, because the server has not accepted it yet.
     let latecomer = connect(&world, Origin::Application, server).await;
     let read = send(latecomer, &["GET", "key"]).await;
     world.set_stalled(server, false);

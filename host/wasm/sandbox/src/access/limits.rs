@@ -65,8 +65,8 @@ impl BindingLimits {
         Ok(())
     }
 
-    /// The effective limits of a call for this binding. `usual` are the plugin's limits, and `asks` are the limits in
-    /// its manifest.
+    /// Applies this binding's overrides to `usual`, the limits that the plugin's calls have by default. An override of
+    /// the deadline or the number of requests is capped by `asks`, the values that the plugin's manifest requests.
     pub(crate) fn apply(&self, usual: &Limits, asks: &LimitAsks) -> Limits {
         fn instead<T: Ord + Copy>(own: Option<T>, usual: T, asked: Option<T>) -> T {
             own.map_or(usual, |own| asked.map_or(own, |asked| own.min(asked)))

@@ -11,7 +11,8 @@ pub(crate) fn code_key(component: &[u8]) -> String {
     for payload in Parser::new(0).parse_all(component) {
         let (tag, range) = match payload {
             Ok(Payload::CustomSection(it)) if it.name() == manifest::SECTION => continue,
-            // Hash only a tag for a nested module, which may contain the manifest. The parser yields its sections next.
+            // For a nested module, hash only a marker byte, not its content. The content may include the plugin's
+            // manifest, which must not affect the cache key. The parser yields the module's sections one by one next.
             Ok(Payload::ModuleSection { .. }) => (b'M', 0..0),
             Ok(Payload::ComponentSection { .. }) => (b'C', 0..0),
             Ok(Payload::Version { range, .. }) => (b'(', range),

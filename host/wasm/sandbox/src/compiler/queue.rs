@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 /// A waiting component need not wait for running compilations that are at least this many times its size.
 const MUCH_LARGER: usize = 3;
 
-/// How many extra compilations may run because they overtake larger ones. Two lets a Rust plugin overtake a Go plugin
-/// that has overtaken a Python plugin.
+/// How many compilations may run beyond the concurrency limit, so that a small component need not wait for a much
+/// larger one. Two covers the three usual sizes of plugin: small (Rust), medium (Go) and large (Python).
 const OVERTAKING: usize = 2;
 
 /// Limits how many components are compiled at once. The smallest goes next and does not wait for much larger ones, so a
@@ -137,7 +137,8 @@ mod tests {
         let gone = [queue.join(2), queue.join(3)];
         let mut last = queue.join(4);
         drop(gone);
-        // `first` was sent a permit but never received it.
+        // Drop the waiter `first` after the queue has granted it a permit, but before it has picked the permit up. The
+        // permit must pass to another waiter.
         drop(first);
         let turn = has_turn(&mut last).unwrap();
         drop((turn, second));

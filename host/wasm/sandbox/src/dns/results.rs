@@ -9,7 +9,8 @@ use crate::{
     ProviderError, call::Rejection, log::quoted, wit::exports::portolan::dns::provider::Error,
 };
 
-/// The result of a change that has ended without an error. Version 0.1.0 has no other outcomes.
+/// The outcome of a DNS change that a plugin has completed without an error. Version 0.1.0 of the plugin interface
+/// defines exactly these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ComponentType, Lift)]
 #[component(enum)]
 #[repr(u8)]
@@ -35,8 +36,8 @@ pub(super) type Answers<T> = Answer<Vec<Answer<T>>>;
 /// One result per item.
 pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
 
-/// Checks that a plugin returned `count` results. If the sandbox denied a network request during the call, adds the
-/// reason for the last denial to each error.
+/// Checks that a plugin's answer to a batch has one result for each of the `count` items. If the sandbox denied a
+/// network request during the call, the reason for the last denial is added to the error of each failed item.
 pub(super) fn each<T>(
     answer: Answers<T>,
     count: usize,

@@ -12,7 +12,8 @@ impl CallError {
     /// Adds the reason for the call's last denied request to this error, unless the error already contains it.
     pub(crate) fn with_denial(self, denial: Option<&Message>) -> Self {
         match (self, denial) {
-            // Callers match on the provider's own error, so put the denial inside that error instead of wrapping it.
+            // If the sandbox denied a network request, add the reason to the `ProviderError` itself. Wrapping the error
+            // in `CallError::Denied` would hide it from callers that match on `CallError::Provider`.
             (CallError::Provider { at, error }, denial) => {
                 let error = error.with_denial(denial);
                 CallError::Provider { at, error }
@@ -26,8 +27,9 @@ impl CallError {
 }
 
 impl ProviderError {
-    /// Adds the reason for the call's last denied request to a provider's error. If the plugin reports a denial that
-    /// the host has no record of, the error becomes a transient one.
+    /// Adds `denial`, the reason why the sandbox last denied a network request of this call, to the error. If the
+    /// plugin claims that a request was denied but the sandbox denied none, the claim is not trusted and the error is
+    /// treated as transient.
     pub(crate) fn with_denial(mut self, denial: Option<&Message>) -> Self {
         let text = match &mut self {
             ProviderError::Denied(_) => {

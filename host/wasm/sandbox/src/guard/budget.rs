@@ -66,8 +66,8 @@ impl Budget {
         }
     }
 
-    /// Fails if the plugin function must not send requests at all. This is checked before the grants, because no grant
-    /// would help.
+    /// Fails if this plugin function has a budget of zero requests, which means that it must not use the network. Check
+    /// this before the list of allowed hosts, because allowing a host would not help.
     pub(crate) fn check(&self) -> Result<(), HttpError> {
         if self.requests == 0 {
             return Err(HttpError::Limit(message!(
@@ -134,8 +134,8 @@ impl Budget {
         Ok(())
     }
 
-    /// How long the next request may wait before it is sent: half of the remaining time, which
-    /// leaves the other half for the response and the end of the call.
+    /// How long the next request may wait for the vendor's rate limit. It is half of the time until the call's
+    /// deadline, which leaves the other half for the response and the rest of the call.
     pub(crate) fn patience(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now()) / 2
     }

@@ -25,7 +25,7 @@ use crate::{Grants, SandboxOptions, SetupError};
 /// The user agent, if the plugin sets none.
 pub(super) const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
 
-/// Settings of the guarded HTTP client, which the clients of all bindings share.
+/// The settings, such as TLS and timeouts, that are common to all HTTP clients through which plugins send requests.
 pub(crate) struct ClientSetup {
     pub(super) tls: ClientConfig,
     pub(super) lookup: Arc<dyn Lookup>,

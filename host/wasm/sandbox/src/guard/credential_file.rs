@@ -20,7 +20,8 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::RotatingCredentials;
 
-/// How many earlier versions of a file's credentials are still masked in responses.
+/// When the secrets in a credentials file are rotated, this many earlier versions are still masked in the responses
+/// that plugins see.
 const REPLACED: usize = 8;
 
 /// The maximum size of one credential value, in bytes. Masking it takes a few dozen times as much memory.

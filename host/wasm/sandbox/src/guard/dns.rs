@@ -76,7 +76,8 @@ impl DnsError {
     }
 }
 
-/// Converts errors from the call's budget, which uses `HttpError`.
+/// Converts an `HttpError` into the matching `DnsError`. DNS messages share the request budget of HTTP, which reports
+/// its errors as `HttpError`.
 impl From<HttpError> for DnsError {
     fn from(error: HttpError) -> Self {
         match error {

@@ -40,13 +40,14 @@ pub(super) struct Loaded {
 /// A plugin that a file will provide once it is compiled.
 pub(super) struct Compiling {
     pub(super) inspected: Arc<Inspected>,
-    /// The order in which files claimed their plugin names, as in [`Loaded`].
+    /// A counter value that records when this file first offered its plugin's name. If two files offer the same name,
+    /// the lower value wins.
     pub(super) claim: u64,
     pub(super) since: Instant,
     /// The task that compiles the component. Dropping it cancels the task. `None` while the cache is searched.
     pub(super) task: Option<AbortOnDropHandle<()>>,
-    /// The component's bytes during a low-priority compilation, kept so that it can be restarted at normal priority
-    /// when the plugin is needed.
+    /// The component that is being compiled, kept only while the compilation runs at low priority. It allows a restart
+    /// at normal priority if the plugin is needed sooner.
     pub(super) spare: Option<Arc<crate::load::CheckedComponent>>,
 }
 
@@ -78,15 +79,15 @@ impl File {
         self.error = Some(error);
     }
 
-    /// The position of this file among the files that have provided this plugin name; the lowest wins. `None` if the
-    /// file has no plugin of that name.
+    /// A counter value that records when this file first offered a plugin with this name. If several files offer the
+    /// name, the lowest value wins. `None` if this file does not offer it.
     pub(super) fn claim(&self, name: &str) -> Option<u64> {
         let mut claims = self.claims();
         claims.find_map(|(claimed, claim)| (claimed == name).then_some(claim))
     }
 
-    /// The names of the plugins that this file provides or will provide, each with the file's order number for that
-    /// name. If two files have the same plugin name, the lower number wins.
+    /// The names of the plugins that this file has loaded or is compiling. Each comes with a counter value that records
+    /// when the file first offered the name. If two files offer the same name, the lower value wins.
     fn claims(&self) -> impl Iterator<Item = (&str, u64)> {
         let loaded = self.loaded.iter();
         let loaded = loaded.map(|it| (it.plugin.manifest().name.as_str(), it.claim));
@@ -137,7 +138,7 @@ pub(super) fn found(dir: &Path) -> io::Result<BTreeMap<String, Fingerprint>> {
         if !is_plugin(&path) {
             continue;
         }
-        // Follows links, because a link's target may change.
+        // Read the metadata of a symbolic link's target, not of the link, so that a change of the target is noticed.
         if let Ok(metadata) = fs::metadata(&path)
             && metadata.is_file()
             && let Some(name) = path.file_name()

@@ -111,7 +111,8 @@ impl Plugins {
         self.get(name)
     }
 
-    /// As [`Plugins::version`], but compiles an included version, and waits a while for that.
+    /// Returns the plugin version with this digest. If that version is bundled with the program and not compiled yet,
+    /// this starts the compilation and waits for it for a limited time.
     pub async fn prepare_version(&self, digest: &str) -> Option<Plugin> {
         if let Some(version) = self.version(digest) {
             return Some(version);
@@ -164,8 +165,9 @@ impl Shared {
         included.filter_map(Included::loaded).collect()
     }
 
-    /// The status of each plugin included in the program, except those that a plugin file overrides and that are not
-    /// the trusted version. The list of plugin files may have the same version too.
+    /// The status of each plugin that is bundled with the program. A bundled plugin is left out if a plugin file has
+    /// the same plugin name, unless the bundled version is the trusted one. So a version may appear both here and in
+    /// the list of plugin files.
     pub(super) fn list_included(&self, files: &BTreeMap<String, File>) -> Vec<PluginStatus> {
         let listed = self.all_included().filter_map(|included| {
             let IncludedComponent { name, digest, .. } = *included.component;

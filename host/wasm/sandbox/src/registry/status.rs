@@ -115,7 +115,7 @@ impl From<&Manifest> for Asks {
 pub struct BreakerStatus {
     /// The binding's name.
     pub binding: String,
-    /// The function of the plugin's interface.
+    /// The name of the plugin function whose failures this circuit breaker counts.
     pub function: Cow<'static, str>,
     /// The number of failures in a row.
     pub failures: u32,

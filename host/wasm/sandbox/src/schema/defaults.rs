@@ -9,18 +9,20 @@ use serde_json::{Map, Value};
 
 use super::setting::{parts, properties};
 
-/// By how many bytes the filled-in defaults may exceed the size of the given settings. A limit is needed because nested
-/// defaults can grow exponentially, and the host validates the result with no time or memory limit.
+/// The schema defaults that are inserted into a plugin's settings may total at most the size of those settings plus
+/// this many bytes. Nested defaults can grow exponentially, and the host validates the result with no time or memory
+/// limit.
 const SPARE_BYTES: usize = 16 << 10;
 
 /// Fills in a schema's defaults and records where they were put.
 pub(super) struct Defaults<'a> {
     root: &'a Value,
-    /// The defaults to leave out. They are identified by their position in `root`, not by their value.
+    /// The schema's default values that must not be inserted into the settings. They are references into the schema
+    /// `root`, and are compared by address, not by value.
     skipped: Vec<&'a Value>,
     /// The defaults that were filled in, outermost first, each with the JSON pointer of its position in the settings.
     filled: Vec<(String, &'a Value)>,
-    /// How many more bytes of defaults may be filled in.
+    /// The remaining budget, in bytes, for inserting the schema's default values into a plugin's settings.
     room: usize,
 }
 
@@ -36,7 +38,8 @@ impl<'a> Defaults<'a> {
         defaults
     }
 
-    /// The innermost filled-in default that contains the value at this JSON pointer, as a reference into the schema.
+    /// If the setting at this JSON pointer came from a default in the schema, returns that default. Of nested defaults,
+    /// the innermost is returned.
     pub(super) fn at(&self, pointer: &str) -> Option<&'a Value> {
         let is_within = |place: &str| {
             let rest = pointer.strip_prefix(place);

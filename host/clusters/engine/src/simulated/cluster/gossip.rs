@@ -61,8 +61,9 @@ impl NodeTable {
             .map(Claim::of)
     }
 
-    /// Updates the migrating and importing marks of slots as Valkey does. If the node at the other end of a migration
-    /// was replaced, the mark then names its successor. If the slot has gone to a third shard, the mark is dropped.
+    /// Updates this node's running slot migrations after another node has claimed slots, as Valkey does. If the claim
+    /// comes from a failover of the migration's peer, the new master becomes the peer. If a third shard has taken the
+    /// slot, the migration is dropped.
     fn redirect_open_slots(&mut self, claim: &Claim, won: &SlotSet) {
         let (nodes, own_shard) = (&self.nodes, self.nodes[0].shard);
         let is_replaced = |id: HexId| {
@@ -261,7 +262,8 @@ impl State {
         }
     }
 
-    /// Broadcasts a change of the node `at` to all other nodes.
+    /// If the server with the index `at` has a change of its cluster configuration to announce, makes it ping all other
+    /// nodes with that change.
     pub(in crate::simulated) fn send_news(&mut self, at: usize) {
         let table = &mut self.servers[at].table;
         if table.has_news && table.news_sent_at.replace(self.now) != Some(self.now) {

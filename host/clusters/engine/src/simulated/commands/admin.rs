@@ -155,7 +155,8 @@ impl State {
     }
 }
 
-/// Lists the users, commands, functions and modules, which are the same at all servers.
+/// Answers the commands that list ACL users, commands, functions and modules. Every simulated server gives the same
+/// fixed answers.
 pub(super) fn catalogue(request: &Request<'_>, writes: &[&str]) -> Answer {
     match (&*request.name, &*request.sub) {
         ("acl", "list") => Ok(Reply::texts(["user default on ~* &* +@all"])),
