@@ -32,7 +32,8 @@ impl ZoneCopy {
         Self { zone, slot: 0 }
     }
 
-    /// Every possible per-provider copy of the zone, including the copy numbers that no provider uses.
+    /// Each provider that serves a zone holds a numbered copy of it. Returns all `MAX_COPIES` possible copies, whether
+    /// in use or not.
     pub fn all(zone: &ZoneName) -> impl Iterator<Item = Self> + use<> {
         let zone = zone.clone();
         (0..MAX_COPIES).map(move |slot| Self { zone: zone.clone(), slot })
@@ -46,8 +47,8 @@ impl ZoneCopy {
 }
 
 impl fmt::Display for ZoneCopy {
-    /// Formats the copy as in store keys: `example.com` for slot 0, `example.com#1` for slot 1. No zone name contains
-    /// `#`.
+    /// Formats one provider's copy of a zone for store keys: `example.com` for copy number 0, `example.com#1` for copy
+    /// number 1. No zone name contains `#`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.slot {
             0 => write!(f, "{}", self.zone),
@@ -56,7 +57,8 @@ impl fmt::Display for ZoneCopy {
     }
 }
 
-/// A provider that serves a zone, and the number of its [`ZoneCopy`].
+/// A DNS provider that serves a zone, with the number that tells this provider's [`ZoneCopy`] from those of other
+/// providers in store keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
     pub binding: BindingName,
@@ -116,8 +118,8 @@ impl Serves {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveCopy {
     pub copy: ZoneCopy,
-    /// The provider that has this copy of the zone. `None` if no provider serves the zone, which the reconciler reports
-    /// as an error of the zone's first per-provider copy (number 0).
+    /// The DNS provider that serves the zone. `None` if the zone has no provider, which the reconciler reports as an
+    /// error.
     pub binding: Option<BindingName>,
     /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
@@ -141,7 +143,8 @@ impl ActiveCopy {
 pub struct CopyIndex(BTreeMap<ZoneName, Serves>);
 
 impl CopyIndex {
-    /// The copies of a zone, one for each provider that serves it. A zone without a provider still has one.
+    /// Returns one entry for each DNS provider that serves the zone. If there is no provider, returns a single
+    /// placeholder entry.
     pub fn of(&self, zone: &ZoneName) -> Vec<ActiveCopy> {
         let Some(serves) = self.0.get(zone) else {
             return vec![ActiveCopy {
@@ -213,7 +216,8 @@ impl SteeringStore {
         Ok(CopyIndex(readable.collect()))
     }
 
-    /// The copies of a zone, one for each provider that serves it. A zone without a provider still has one.
+    /// Returns one entry for each DNS provider that serves the zone. If there is no provider, returns a single
+    /// placeholder entry.
     pub async fn copies_of(
         &self,
         zone: &ZoneName,
@@ -238,9 +242,8 @@ impl SteeringStore {
         Ok(active.and_then(|it| Some((it.binding?, it.is_mirrored))))
     }
 
-    /// Refuses survivor mode (failover without a quorum) in a zone with several providers. On success, `txn` also
-    /// rewrites the zone's provider list ([`Serves`]), so that a concurrent request to add a provider conflicts and
-    /// must check again.
+    /// Checks that the zone has only one provider, as survivor mode (failover without a quorum) requires. Also adds a
+    /// rewrite of the zone's provider list to `txn`, so that a concurrent request to add a provider conflicts with it.
     pub async fn check_survivor_zone(
         &self,
         txn: Txn,

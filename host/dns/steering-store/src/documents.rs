@@ -55,8 +55,8 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// The ISP lines listed in the provider's setting `views`. The provider keeps a separate zone for each of these
-    /// lines, so their clients never get the records of the line `default`.
+    /// The ISP lines that the provider serves as split-horizon views (its setting `views`). Each view is a
+    /// self-contained zone, so its clients never fall back to the records of the line `default`.
     pub fn views(&self) -> Vec<LineCode> {
         let views = self.settings.get("views").and_then(|it| it.as_object());
         let codes = views.into_iter().flat_map(Map::keys);
@@ -175,8 +175,8 @@ impl OwnedSets {
         names
     }
 
-    /// Returns which record sets Portolan owns at the provider `origin`. If the sets were written through a different
-    /// provider, their ownership is marked as uncertain.
+    /// Returns the record sets that Portolan owns at the DNS provider `origin`. Sets that were written through another
+    /// provider are marked as doubtful, because this provider may not have them.
     pub fn at(self, origin: &BindingIdentity) -> Ownership {
         let certain = self.origin == *origin;
         let sets = self.sets.into_iter().map(|set| {
@@ -268,8 +268,7 @@ mod tests {
             owned.clone().at(&origin)[&key].last.clone()
         };
         assert_eq!(change("192.0.2.1", "192.0.2.2"), Some(data("192.0.2.2")));
-        // This change, made by a site without a quorum, does not start from the data that Portolan last wrote, so it is
-        // ignored.
+        // `follow` must ignore this change: its old address is not the one that Portolan last wrote.
         assert_eq!(change("192.0.2.1", "192.0.2.3"), Some(data("192.0.2.2")));
     }
 }

@@ -6,19 +6,21 @@ use std::collections::BTreeMap;
 use portolan_dns::{RecordData, RecordKey};
 use serde::{Deserialize, Serialize};
 
-/// How many former record values get their own cache expiry time. The limit applies separately to the records of
-/// services and to other records.
+/// After a DNS record changes, resolvers may still cache its old value. This is how many old values are tracked
+/// individually, once for the records of services and once for other records.
 const MAX_VALUES: usize = 256;
 
 /// Until when resolvers may still cache each former record value. Milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FormerAnswers {
-    /// The cache expiry of each former value in the records of services.
+    /// For each value that was removed from a service's DNS records: until when resolvers may still cache it.
     of_services: BTreeMap<String, u64>,
-    /// The cache expiry of each former value in records that belong to no service.
+    /// For each value that was removed from a DNS record that belongs to no service: until when resolvers may still
+    /// cache it.
     of_records: BTreeMap<String, u64>,
-    /// The latest cache expiry of all former record values that did not fit under `MAX_VALUES`.
+    /// Only `MAX_VALUES` removed DNS record values are tracked individually. This is until when resolvers may still
+    /// cache any of the rest.
     of_others: u64,
 }
 
@@ -72,8 +74,8 @@ impl FormerAnswers {
         }
     }
 
-    /// The latest time until which a resolver may cache a former record value for which `counts` is true. `counts` gets
-    /// the value, and whether it came from a service.
+    /// Until when resolvers may still cache a value that was removed from a DNS record. The filter `counts` selects the
+    /// values; it gets the value, and whether it belonged to a service.
     pub fn until_ms(&self, counts: impl Fn(&str, bool) -> bool) -> u64 {
         let steered = self.of_services.iter().filter(|it| counts(it.0, true));
         let fixed = self.of_records.iter().filter(|it| counts(it.0, false));

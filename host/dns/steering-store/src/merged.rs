@@ -7,8 +7,8 @@ use portolan_survivor::SurvivorAction;
 use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 
-/// The most actions kept per zone of those that sites took while the group had no quorum. The oldest are dropped,
-/// because no site will report them again.
+/// How many failover actions taken without a quorum are kept for each zone. The oldest are dropped, because no site
+/// will report them again.
 const MAX_ENTRIES: usize = 1_000;
 
 /// The DNS failover actions that sites took on their own in a zone while the Raft group had no quorum, sorted so that

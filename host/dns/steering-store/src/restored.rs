@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{EventKind, SteeringError, SteeringStore, WatchedZone, keys};
 
-/// Marks a zone that was restored from a backup, until an operator sets the zone's mode. If a marked zone is in watch
-/// mode, Portolan has stopped writing to it because another program keeps changing it.
+/// Marks a zone as restored from a backup, until an operator sets the zone's mode. If another writer, such as the
+/// original Raft group, keeps changing a marked zone, Portolan stops writing and only watches it.
 #[derive(Serialize, Deserialize)]
 struct RestoredZone {}
 

@@ -31,7 +31,8 @@ impl Scope {
         parts
     }
 
-    /// The entries of a map whose names are in the scope.
+    /// Iterates over the entries of `map` whose domain name is in this scope, which is either the whole zone or a set
+    /// of names.
     pub fn entries<'a, T>(
         &'a self,
         map: &'a BTreeMap<RecordKey, T>,

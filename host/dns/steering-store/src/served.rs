@@ -59,7 +59,8 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// Adds to services the attributes that their address records were last seen to have at the providers.
+    /// Fills in each service's provider-specific record attributes, using the values last read from its address records
+    /// at the DNS providers.
     pub async fn add_attributes_to_services(
         &self,
         mut services: Vec<&mut Service>,

@@ -217,7 +217,8 @@ impl SteeringSnapshot {
         targets::all(&sites, services, &self.addresses())
     }
 
-    /// Applies the new value of a key.
+    /// Updates this in-memory snapshot after the store key `key` has changed. `record` is the new value, or `None` if
+    /// the key was deleted.
     pub fn apply(&mut self, key: &str, record: Option<&Record>) {
         let checked = [keys::SITES, keys::DETECTED_ADDRESSES, keys::SERVICES];
         if checked.iter().any(|prefix| key.starts_with(prefix)) {

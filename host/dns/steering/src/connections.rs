@@ -220,7 +220,8 @@ impl Connections {
         self.store.member.modified(Space::Steering, &key)
     }
 
-    /// The name and revision of the provider whose call queue is used to reconcile its copy of a zone.
+    /// The name and configuration revision of the DNS provider that serves `copy`. They identify the call queue to use
+    /// for reconciling the zone there.
     pub async fn queue_of(
         &self,
         copy: &ZoneCopy,

@@ -105,8 +105,8 @@ async fn record(
     events.commit(txn, event.as_slice()).await.map(drop)
 }
 
-/// Turns an answer into an error if its CNAME chain passes through a service that runs at the site. Such an answer
-/// would only repeat that service's records.
+/// Rejects a DNS answer for a site's host name if its CNAME chain passes through a service that runs at this site. That
+/// would be circular: the service's records are built from the site's addresses.
 fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnapshot) {
     let services = snapshot.services.values().map(|it| &it.document);
     let names = services.filter(|it| it.runs_at(code));

@@ -26,7 +26,8 @@ use crate::connections::{Connections, ProviderCalls};
 /// The size limit of the mapping of IP networks to ISP lines in one zone. It is written in one request, and PowerDNS
 /// accepts 2 MB by default. The plugin also reads the whole zone on every call, even for a failover.
 const MAX_BYTES: usize = 1_500_000;
-/// How many address ranges go into one record. The name server scans one such record for each query.
+/// The table of client IP ranges and their ISP lines is stored in DNS records, with this many ranges in each. The name
+/// server scans one such record for each query.
 const RANGES_PER_PART: usize = 250;
 const TTL: u32 = 3_600;
 /// How often the providers' copies of the mapping of IP networks to ISP lines are checked while nothing changes. After
@@ -135,8 +136,9 @@ impl LineCopies<'_> {
     }
 }
 
-/// Encodes the mapping of IP ranges to lines as record values. Each range is listed with its own line and that line's
-/// parent lines, as far as they are in `lines`. Adjacent ranges with the same list are merged.
+/// Encodes the table of client IP ranges as DNS record values, from which a name server looks up a client's ISP line.
+/// Each range lists its line and the broader lines that contain it (`CT-gd`, then `CT`), if they are in `lines`.
+/// Adjacent ranges with the same list are merged.
 fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, Message> {
     let chain = |line: &LineCode| {
         let chain = line.lineage().filter(|it| lines.contains(it));

@@ -47,7 +47,8 @@ impl Steering {
         self.troubles_with(&self.reconciler.statuses.live()).await
     }
 
-    /// The problems of sites, of services, and of these per-provider copies of zones.
+    /// Lists the current problems of sites, services and DNS zones. `zones` gives the status of each zone at each of
+    /// its providers.
     pub(crate) async fn troubles_with(
         &self,
         zones: &[ZoneStatus],

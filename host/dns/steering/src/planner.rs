@@ -53,7 +53,8 @@ pub(crate) struct Survey {
     pub(crate) plan: Plan,
     /// The attributes that operators have set for the record sets that are planned to change.
     pub(crate) requested_attributes: BTreeMap<RecordKey, Attributes>,
-    /// The writes with which a reconcile round stores the record attributes that were read from the provider.
+    /// Pending store writes that save the provider-specific record attributes just read from the provider.
+    /// Reconciliation commits them.
     pub(crate) attributes: Vec<NameWrite<AttributesAt>>,
     pub(crate) client_ttls: Vec<NameWrite<ClientTtls>>,
     /// The services, each with the name of its records.
@@ -113,7 +114,7 @@ pub(crate) struct Composition {
 pub struct Planner {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
-    /// Where the nodes of clusters are.
+    /// Looks up the addresses of database cluster nodes, for services whose DNS records point to them.
     pub clusters: Arc<dyn Clusters>,
     /// Tells which lines the leader must not move, because a site that is cut off from the group has taken them over.
     pub(crate) survivor: Arc<SurvivorSupervisor>,
@@ -195,9 +196,9 @@ impl Planner {
         let declared = index.still_declared(&composed.desired, &names);
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
-        // Record sets that were written before this provider was added are normally left in place instead of deleted.
-        // That does not apply to a managed zone with several providers: a provider that rejoins must lose the sets that
-        // the others have deleted meanwhile.
+        // Record sets that Portolan wrote through the zone's previous provider are normally not deleted, because
+        // clients may still depend on them. A managed zone with several providers is the exception: a provider that
+        // rejoins must lose the sets that were deleted at the others meanwhile.
         if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }
@@ -240,8 +241,8 @@ impl Planner {
         })
     }
 
-    /// Loads the desired state of a part of a zone. Everything that is loaded is at least as new as the provider
-    /// configuration in `held`.
+    /// Loads the desired records and services for the domain names in `scope`. `held` is the zone's provider
+    /// configuration; everything loaded is at least as new as it.
     pub(crate) async fn compose(
         &self,
         zone: &ZoneName,
@@ -331,7 +332,8 @@ impl Planner {
     }
 }
 
-/// Whether Portolan has written record sets, but the provider returned none of the owned sets.
+/// Whether all record sets that Portolan owns are missing from the provider's listing of the zone, although Portolan
+/// has written at least one.
 fn has_lost_all(owned: &Ownership, observed: &Observation) -> bool {
     owned.values().any(|set| set.last.is_some())
         && !owned.keys().any(|key| observed.sets.contains_key(key))

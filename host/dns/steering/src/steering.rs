@@ -147,8 +147,8 @@ impl Steering {
         self.rebuilt(member, self.connections.through(member))
     }
 
-    /// Returns a copy with other providers, for one request. Its calls share no connection or queue with the reconciler
-    /// and are not rate-limited, so those providers must make few requests.
+    /// Returns a copy that connects to DNS providers through `providers`, for use during one API request. Its calls
+    /// bypass the reconciler's connections, queues and rate limits, so they must be few.
     pub fn with_providers(&self, providers: Arc<dyn Providers>) -> Result<Self, SteeringError> {
         let options =
             SteeringOptions { calls_per_second: u32::MAX, ..self.reconciler.options.clone() };
@@ -213,7 +213,8 @@ impl Steering {
         let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
-        // Drop the parent's status handle, because only the subtasks created from it report a status.
+        // `worker` was needed only to create the subtasks' handles for status reporting. Drop it, because this function
+        // reports no status of its own.
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,

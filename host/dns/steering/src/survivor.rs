@@ -62,7 +62,7 @@ pub struct SurvivorView {
     pub quorum: Quorum,
     /// Whether the site currently publishes a TXT record in the zone to show the other sites that it is alive.
     pub shows_itself: bool,
-    /// The other sites that are alive, judging by the heartbeat TXT records that they keep renewing in the zone.
+    /// The other sites that are alive. Each site shows that it is alive by regularly updating a TXT record in the zone.
     pub live: Vec<String>,
     /// The ISP lines that the site has taken control of by itself, because it has no quorum.
     pub held: Vec<String>,

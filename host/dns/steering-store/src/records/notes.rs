@@ -5,13 +5,13 @@ use portolan_types::{Message, message};
 
 use crate::records::view::RecordSetView;
 
-/// Describes what clients get while the record set `key` is paused or deleted. `beside` are the sets at the same name.
-/// `views` are the ISP lines that are separate zones at the provider, and so do not fall back to another line.
+/// Describes which DNS answer clients get while the record set `key` is paused or deleted. `beside` holds the record
+/// sets with the same name. `views` lists the ISP lines that never fall back to another line's records.
 pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> Message {
     let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
     let stands_in = |set: &&RecordSetView| {
-        // When a CNAME is paused, A and AAAA records at the name can answer instead, because clients query for
+        // A and AAAA records with the same name count as a substitute for a paused CNAME, because clients query for
         // addresses.
         let is_address = set.rtype.is("A") || set.rtype.is("AAAA");
         let answers =

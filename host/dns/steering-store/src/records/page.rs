@@ -104,8 +104,8 @@ struct SteeredName {
     services: Vec<Option<ServiceName>>,
 }
 
-/// Reads one page of a zone's record sets. A service's record sets are listed as they were last written to the provider
-/// of `copy`. Only the documents on the page and those of services are decoded.
+/// Reads one page of a zone's record sets. `copy` selects the zone and one of its providers; the records of services
+/// are shown as Portolan last wrote them there. Decodes only the documents on the page and those of services.
 pub fn read_page(
     state: &State,
     copy: &ZoneCopy,
@@ -209,7 +209,7 @@ struct Pager {
     limit: usize,
     /// The last record set of the previous page, with its name as encoded in store keys.
     after: Option<(String, RecordKey)>,
-    /// The sets of this page so far.
+    /// The DNS record sets collected for the current page so far.
     listed: Vec<Desired>,
     bytes: usize,
     page: RecordSetPage,
@@ -263,8 +263,8 @@ impl Pager {
         })
     }
 
-    /// Adds the record sets of one name, whose document key ends in `part`. `services` has the service that maintains
-    /// each set, or is empty if the name has no services.
+    /// Adds the record sets of one domain name to the listing. `part` is that name as encoded in store keys. `services`
+    /// gives the service that maintains each set, and is empty if the name has no services.
     fn add(
         &mut self,
         part: &str,

@@ -40,7 +40,7 @@ fn page(state: &State, filter: &SetFilter) -> Result<RecordSetPage, SteeringErro
     read_page(state, &ZoneCopy::first(&zone()), filter, &|_, rtype| rtype.is("A"))
 }
 
-/// Lists all record sets that match a filter, by reading pages of one set each.
+/// Lists all record sets that match a filter. Uses a page size of 1 to exercise the pagination.
 fn listed(state: &State, filter: Value) -> Vec<String> {
     let mut filter: SetFilter = from_value(filter).unwrap();
     filter.limit = Some(1);

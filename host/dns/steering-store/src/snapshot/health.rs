@@ -151,8 +151,8 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health_for(line, site, patience_s).for_service(service, site, family, health_of)
     }
 
-    /// The health of each address of a site, like [`Self::each_address_on`], but skips the evaluation if the site has a
-    /// single address, which is always published.
+    /// The health of each address of a site. A site's only address is returned as `Unknown` without being evaluated,
+    /// because it is published in any case.
     fn several_addresses(
         &self,
         line: Option<&LineCode>,

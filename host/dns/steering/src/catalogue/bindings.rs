@@ -337,8 +337,8 @@ impl Bindings {
         for zone in &old - &binding.zones.iter().collect() {
             txn = release_zone(&self.store, txn, name, zone, force).await?;
         }
-        // Run this check only after the zones have been added to the transaction: their guards make the commit fail if
-        // another provider is added to one of the zones after the check.
+        // `check_beside` must run after the zones are added to the transaction. Their revision checks then fail the
+        // commit if a zone gains another provider after `check_beside` has passed.
         self.check_beside(name, &binding, is_local).await?;
         let refusal = |reason| SteeringError::invalid("plugin", reason);
         self.adopter.adopt(&binding.plugin, &format!("the provider {name}"), refusal).await?;

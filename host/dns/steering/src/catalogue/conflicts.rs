@@ -7,7 +7,8 @@ use portolan_lines::{Service, Site, host_conflict, service_lines};
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::{Message, message};
 
-/// The advice in the error for an operator-defined record that is on one of a service's lines.
+/// Returns the hint for the error that a fixed record conflicts with a service: the record must use an ISP line that
+/// the service does not use.
 pub(super) fn leave_the_line() -> Message {
     message!(
         "dns-fixed-record-can-only-line",

@@ -66,8 +66,8 @@ pub(super) async fn giving_up(
             let after = stored.at(name).and_then(|document| {
                 let mut owned = document.clone().at(&document.origin);
                 for key in keys {
-                    // For a nested line such as `CT-gd`, the ownership may be stored under the provider's own code for
-                    // that line.
+                    // The ownership entry of a regional ISP line such as `CT-gd` may be keyed by the provider's own
+                    // code for the line, so try to remove that key too.
                     if owned.remove(*key).is_none()
                         && let Some(own) = line_map.own_key(key)
                     {

@@ -49,8 +49,8 @@ pub struct RecordsView {
     /// Only after a dry run: the record types in the request that no provider of the zone supports.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsupported_types: BTreeSet<RecordType>,
-    /// Only after a dry run: the changed record sets whose type is supported, but that every provider of the zone would
-    /// refuse.
+    /// Only after a dry run: the changed record sets that every provider of the zone would refuse. Sets whose type is
+    /// in `unsupported_types` are not repeated here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusalView>,
     /// Only after a dry run: the record attributes that the zone's providers support.

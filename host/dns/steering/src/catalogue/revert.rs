@@ -44,7 +44,8 @@ impl Catalogue {
         plan.preview(query, obstacle)
     }
 
-    /// The services that [`revert`](Self::revert) would store, each as it is now and as it would be.
+    /// Previews how a [`revert`](Self::revert) of past changes in a zone would affect services. Returns each service
+    /// that it would store, as a pair of current and restored definition.
     pub async fn services_to_revert(
         &self,
         zone: &str,
@@ -104,7 +105,8 @@ impl Catalogue {
         })
     }
 
-    /// Builds, for each name, the writes of services and ownership that accompany a revert's record set edits.
+    /// Builds the extra store writes that a revert needs besides its record set edits: they restore services and update
+    /// which records Portolan owns. Returns one transaction for each domain name.
     async fn beside_edits(
         &self,
         zone: &ZoneName,
@@ -140,8 +142,9 @@ impl Catalogue {
         Ok(txns)
     }
 
-    /// Builds the writes that revert the services at one name. `deltas` must all be at that name. Adds to `released`
-    /// the record sets that removed services leave at the provider.
+    /// Builds the transaction that restores the services at one domain name to an earlier state. `deltas` are the
+    /// changes to make, all at that name. If a service is removed but its DNS records stay, unmanaged, their keys are
+    /// added to `released`.
     async fn services_at(
         &self,
         zone: &ZoneName,
@@ -170,7 +173,8 @@ impl Catalogue {
                 continue;
             };
             let before = services.remove(subject);
-            // A service that moves to another name is written in the transaction of its new name.
+            // Each domain name gets its own transaction. A service that moves between two names is written only in the
+            // one for its new name.
             if delta.names().last() != Some(name) {
                 continue;
             }
@@ -246,7 +250,8 @@ impl Catalogue {
         Ok(())
     }
 
-    /// The keys of the record sets in `scope` that are owned at any provider, except the sets in `fixed`.
+    /// The keys of the record sets that Portolan owns at any provider, at the domain names in `scope`. The
+    /// operator-defined sets in `fixed` are left out.
     async fn owned_beside(
         &self,
         zone: &ZoneName,

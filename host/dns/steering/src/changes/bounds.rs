@@ -69,7 +69,8 @@ impl Held {
 /// Returns the author of a history entry, and the first label of the name that the entry changed.
 pub(crate) type Source<'a> = &'a dyn Fn(&Held) -> (String, String);
 
-/// Decides which history entries to keep, empty or drop. The entries of each zone must be sorted oldest first.
+/// Decides for each history entry whether to keep it, to keep only its summary, or to drop it. The entries of each zone
+/// must be sorted oldest first.
 pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, source: Source<'_>) {
     let mut all = Vec::new();
     for zone in zones {
@@ -88,9 +89,9 @@ pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, sou
     shrink(&mut all, bounds.all_bytes);
 }
 
-/// Reduces a history to `most` entries. It first drops the entries that have the most newer entries by the same author
-/// and for names with the same first label. So a program that writes `_acme-challenge` all day evicts its own entries,
-/// even if people use the same token.
+/// Reduces a history to `most` entries. An entry is dropped sooner the more often its author, and the first label of
+/// its domain name, recur in newer entries. So a program that writes `_acme-challenge` all day evicts only its own
+/// entries, even if people share its token.
 fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     if entries.len() <= most {
         return;
@@ -112,8 +113,8 @@ fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     }
 }
 
-/// Shrinks a zone's change history to `room` bytes. While large entries take more than half of the room, it deletes the
-/// recorded changes of the oldest large entry. Then it drops the oldest entries.
+/// Shrinks a change history to `room` bytes. First it reduces large entries to their summaries, oldest first, as long
+/// as they fill more than half of `room` and so crowd out small entries. Then it drops the oldest entries.
 fn shrink(entries: &mut [&mut Held], room: u64) {
     let mut total: u64 = entries.iter().map(|it| it.bytes()).sum();
     let large = entries.iter().filter(|it| it.is_large());

@@ -31,7 +31,8 @@ pub enum ChangeKind {
     Revert,
 }
 
-/// The larger operation that a request belongs to, which cannot be seen from its writes.
+/// Says that a request is part of a file import or of applying a desired state. The client must state this, because the
+/// server cannot tell from the writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Via {
     /// The request is part of a file import.
@@ -73,7 +74,8 @@ pub(crate) struct StoredChange {
     pub(crate) counts: ChangeCounts,
     /// Whether the request's last transaction was committed.
     pub(crate) complete: bool,
-    /// A summary of each chunk of the entry's changes, including chunks that are not stored.
+    /// A history entry's changes are split into chunks; this summarises each chunk. The summaries remain even if the
+    /// chunks were too large to keep.
     pub(crate) parts: Vec<PartRange>,
 }
 
@@ -137,7 +139,7 @@ pub(crate) fn parts_of(key: &str) -> String {
     format!("{}{rest}/", keys::CHANGE_PARTS)
 }
 
-/// The key of one part of the entry with this key.
+/// Returns the store key of chunk number `index` of the history entry that is stored at `key`.
 pub(crate) fn part_key(key: &str, index: usize) -> String {
     format!("{}{index}", parts_of(key))
 }

@@ -78,12 +78,13 @@ impl RevertTarget {
 struct Span {
     /// The net change, from the state before the first change to the state after the last.
     delta: Delta,
-    /// Whether the first change adopted unmanaged records at the provider.
+    /// Whether, before the changes being reverted, the records existed at the provider but Portolan did not manage
+    /// them.
     was_unmanaged: bool,
     /// Whether the last change left the records at the provider, unmanaged.
     is_unmanaged: bool,
-    /// The domain name at which a service and operator-defined record sets can replace each other. `None` for sets
-    /// other than A, AAAA and CNAME.
+    /// The domain name of this service or A, AAAA or CNAME record set, used to detect that fixed records were converted
+    /// into a service or back. `None` for other record types.
     shared_name: Option<DomainName>,
 }
 
@@ -136,9 +137,9 @@ impl RevertPlan {
                 }
             }
         }
-        // Records can pass between plain record sets and a service at the same name. If they were adopted in one form
-        // and then converted, the revert must leave them at the provider. If they were converted and then released, the
-        // revert must adopt them again.
+        // Handle conversions between fixed record sets and a service at the same name. If Portolan took over existing
+        // records and they were then converted, the revert must leave them at the provider, unmanaged. If records were
+        // converted and Portolan then stopped managing them, the revert must take them over again.
         let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
             let gone = spans.values().filter(|it| is_unmanaged(it));
             let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
@@ -154,8 +155,8 @@ impl RevertPlan {
             if now == then {
                 continue;
             }
-            // Ignore the flag `adopt` when looking for conflicts: an earlier revert may have set it, so a difference in
-            // it is not an operator's change.
+            // A later edit by an operator conflicts with the revert. Ignore the flag `adopt` (take over existing
+            // records) in this comparison, because an earlier revert may have set it.
             if now.clone().map(DeltaState::adopting) != left.map(DeltaState::adopting) {
                 conflicts.insert(subject.clone());
             }

@@ -31,13 +31,13 @@ pub fn record(store: &SteeringStore, txn: Txn) -> Txn {
 /// Records all transactions of one request as one history entry in each zone that they change.
 pub struct Recorder {
     store: SteeringStore,
-    /// Whether the group supports the change history. It is decided once per request, so that no entry lacks its first
-    /// transactions.
+    /// Whether all members support the change history. It is fixed at the start of a request, so that a request with
+    /// several transactions is recorded either completely or not at all.
     is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
-    /// If the request is a revert: what it reverts, and the record sets and services whose records it adopts or leaves
-    /// unmanaged at the provider.
+    /// Set if the request reverts earlier changes. Holds what is reverted, and the record sets and services for which
+    /// Portolan starts or stops managing records that stay at the provider.
     revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
     committed: Mutex<Committed>,
 }

@@ -26,7 +26,7 @@ pub fn begin_history(store: &SteeringStore, txn: Txn, zone: &ZoneName) -> Txn {
     if !member.has_feature(Feature::ChangeHistory) || member.peek(Space::Steering, &key).is_some() {
         return txn;
     }
-    // Round down, because people give revert times in whole seconds.
+    // Round the history's start time down to a whole second, because people give revert times in whole seconds.
     let at_ms = now_ms() / 1_000 * 1_000;
     txn.put(Space::Steering, key, encode(&Start { at_ms }))
 }
@@ -120,9 +120,9 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// Returns a history entry's author and the first label of the first domain name that it changed; both are used to
-/// choose the entries to evict. A large entry gets an empty label, so that it does not evict the small entries for that
-/// name.
+/// Returns a history entry's author and the first label of the first domain name that it changed. Entries that share
+/// these with many newer entries are evicted first. A large entry gets an empty label, so that it does not count
+/// against the small entries for that name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;
@@ -164,8 +164,9 @@ async fn carry_out(
     Ok(())
 }
 
-/// Builds the transaction that sets a history's start time, moves it past the removed entries, or deletes it with the
-/// history. `None` if nothing changes.
+/// Builds the transaction that updates the stored time since which a zone's change history is complete. It sets a
+/// missing time, advances it past removed entries, or deletes it once the zone has no entries and no provider. `None`
+/// if nothing changes.
 fn move_start(state: &State, zone: &ZoneName, entries: &[Held]) -> Option<Txn> {
     let (key, serves) = (keys::change_start(zone), keys::serves(zone));
     let record = state.get(Space::Steering, &key);

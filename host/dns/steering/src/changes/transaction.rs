@@ -18,7 +18,7 @@ use crate::changes::delta::{ChangeAction, Delta, DeltaState, DeltaSubject};
 /// Gives the stored value of a key.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<Bytes>;
 
-/// What a transaction does at one name.
+/// The changes that a store transaction makes to the record sets, services and record ownership of one domain name.
 #[derive(Default)]
 struct AtName {
     deltas: Vec<Delta>,
@@ -73,12 +73,11 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
 }
 
 impl AtName {
-    /// Returns the changes at this domain name, with `unmanaged` set on those that adopt records from the provider or
-    /// leave records there.
+    /// Returns the changes at this domain name. Sets `unmanaged` on each change by which Portolan starts or stops
+    /// managing records that exist at the provider anyway.
     ///
-    /// A new record set or service with the flag `adopt` counts as an adoption, although it is not yet known whether
-    /// the provider has records to take over. This ensures that a revert never deletes records that Portolan did not
-    /// create.
+    /// A new record set or service with the flag `adopt` is always marked, even though the provider may have no records
+    /// to take over. That way a revert never deletes records that Portolan did not create.
     fn marked(mut self) -> Vec<Delta> {
         let has = |is_of_service, action| {
             let mut deltas = self.deltas.iter();
@@ -143,7 +142,7 @@ fn service_deltas(sides: [Option<Service>; 2], stored: Lookup<'_>) -> BTreeMap<Z
     deltas
 }
 
-/// The zone and the name in the key of an [`OwnedSets`].
+/// Parses the zone and the domain name out of the store key of an [`OwnedSets`] document.
 fn place_of_owned(key: &str) -> Option<(ZoneName, DomainName)> {
     let (copy, name) = key.strip_prefix(OwnedSets::PREFIX)?.split_once('/')?;
     let copy = ZoneCopy::from_key(&from_key_part(copy))?;

@@ -172,8 +172,8 @@ fn document(state: &DeltaState) -> Value {
     }
 }
 
-/// Describes the state before or after a change in one line. For a service, it lists only the fields that differ from
-/// `other`.
+/// Describes a record set or service in one line, for one side (before or after) of a change. `other` is the opposite
+/// side; of a service, only the fields that differ from it are listed.
 fn text(state: &DeltaState, other: Option<&DeltaState>) -> String {
     if let DeltaState::Set(set) = state {
         let only_here = matches!(other, Some(DeltaState::Set(other)) if set.adopt && !other.adopt);

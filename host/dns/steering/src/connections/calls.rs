@@ -164,7 +164,8 @@ impl ProviderCalls {
         }
     }
 
-    /// Sends a failover's changes to the provider at once, because the failover has already waited for the rate limit.
+    /// Sends a failover's changes to the provider without waiting. The caller must already have waited for the rate
+    /// limit.
     pub async fn apply_at_once(
         &self,
         zone: &ZoneName,

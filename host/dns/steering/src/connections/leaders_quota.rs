@@ -16,10 +16,12 @@ use tokio::time::timeout;
 use super::Connections;
 
 const TOPIC: &str = "steering/quota";
-/// How long a member waits for the leader to admit a provider read.
+/// How long a member waits for the leader's permission to read from a DNS provider. The leader tracks the provider's
+/// API quota for all members.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// If another member is the leader, waits until the leader's quota has room for a read.
+/// Waits until the leader, which tracks each DNS provider's API quota, allows this member a read. Returns at once if
+/// this member is the leader or no leader is known.
 pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
     let leader = member.leadership().borrow().leader;
     let requests = quotas.take_count();
@@ -32,7 +34,7 @@ pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
     }
 }
 
-/// Registers the handler with which this member, as the leader, answers the other members' requests for quota.
+/// Registers the handler through which the leader grants other members a share of a DNS provider's API quota.
 pub fn answer(connections: &Arc<Connections>) {
     let weak = Arc::downgrade(connections);
     connections.store.member.on_ask(TOPIC, move |question| {

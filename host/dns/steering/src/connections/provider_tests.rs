@@ -45,8 +45,8 @@ pub struct ProviderTest {
     pub failure: Option<Message>,
     /// Record contents that the provider declared it cannot store. This does not fail the suite.
     pub refused: Vec<String>,
-    /// Once the suite has ended: the account and all HTTP exchanges without secrets, in the format that
-    /// `portolan plugin test --replay` reads. Null if there were no exchanges, or more than 8 MiB.
+    /// Once the test suite has ended: the provider's settings and all HTTP exchanges, without secrets, in the format
+    /// that `portolan plugin test --replay` reads. Null if there were no exchanges, or more than 8 MiB.
     pub recording: Option<Value>,
 }
 
@@ -55,7 +55,7 @@ pub struct ProviderTest {
 pub enum Order {
     /// Starts a test run in this zone, unless one is already running.
     Start(ZoneName),
-    /// Only reports the last test run.
+    /// Returns the state of the provider's latest conformance test, without starting or stopping one.
     Tell,
     /// Stops the test run, which then deletes its records.
     Stop,
@@ -109,7 +109,7 @@ pub fn answer(connections: &Arc<Connections>) {
 }
 
 impl Connections {
-    /// Has the leader carry out a conformance test command. Returns the provider's last test run that the leader knows.
+    /// Runs a conformance test command on the leader. Returns the provider's latest test run, if the leader knows one.
     pub async fn test(
         &self,
         name: &BindingName,
@@ -155,8 +155,8 @@ impl Connections {
         zone: ZoneName,
     ) -> Result<Arc<Run>, SteeringError> {
         self.store.check_managed(&zone)?;
-        // Connect only for the side effect of setting the call rate of the provider's queue. The connection itself is
-        // not used.
+        // `connect` also configures the rate limit of the provider's call queue. Call it only for that side effect, and
+        // discard the connection.
         self.connect(name, stored)?;
         let unsealed = self.store.unseal(name, &stored.document)?;
         let rotating = stored.document.access.rotating_credentials.iter();

@@ -57,7 +57,8 @@ pub struct BindingQueue {
     pub pacer: Pacer,
     /// The concurrency slots, with one semaphore for each priority.
     slots: [Semaphore; 4],
-    /// Routine calls wait for the rate limit one at a time, so that at most one of them is ahead of a failover.
+    /// A lock that lets only one non-failover call at a time wait for the rate limit. So a failover call never queues
+    /// behind more than one of them.
     routine_turn: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
@@ -104,7 +105,8 @@ impl BindingQueue {
         revision: Revision,
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, Postponed> {
-        // The semaphore is never closed, so this error never occurs. A zero-length pause would be harmless.
+        // `acquire` fails only on a closed semaphore, and this one is never closed. Map the impossible error to a
+        // harmless "retry now".
         let closed = |_| Postponed { until: Instant::now(), reason: Message::word("stopping") };
         let slot = self.slots[priority as usize].acquire().await.map_err(closed)?;
         let mut state = self.state.lock();

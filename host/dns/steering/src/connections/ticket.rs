@@ -18,7 +18,8 @@ use portolan_types::{Message, message};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The priority and the preemption state of one reconcile round.
+/// Accompanies one reconciliation of a DNS zone. Holds the priority of its provider calls, and the signals that tell it
+/// to yield to more urgent work.
 pub struct Ticket {
     /// How urgent the calls are.
     pub priority: Priority,
@@ -53,7 +54,7 @@ impl Ticket {
         })
     }
 
-    /// Creates the priority and preemption state for provider calls outside a reconcile round.
+    /// Creates a ticket that gives this priority to provider calls made outside zone reconciliation.
     pub fn of(priority: Priority) -> Arc<Self> {
         Self::new(priority, BTreeSet::new())
     }
@@ -73,7 +74,7 @@ impl Ticket {
         }
     }
 
-    /// Completes when a failover is waiting for the zone.
+    /// Completes when the current reconciliation of a zone should stop, because a failover needs to change that zone.
     pub async fn interrupted(&self) {
         self.interrupted.cancelled().await;
     }

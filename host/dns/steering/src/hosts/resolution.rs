@@ -15,8 +15,8 @@ use portolan_verify::HostAnswer;
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 /// The longest time between two lookups of a host name, whatever its TTL.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// The longest time between two lookups while one of a site's addresses is missing from the last DNS answer for its
-/// host name, and about to be removed.
+/// When a site's host name stops resolving to an address, the address is kept until the next lookup, overlapping with
+/// the new ones. That lookup follows within this time.
 const OVERLAP: Duration = Duration::from_secs(10);
 /// The most addresses that are taken from one DNS answer. A site keeps the addresses of the last two answers, and those
 /// must fit its address limit.
@@ -75,7 +75,8 @@ impl Resolution {
         for (family, answer) in answers {
             let known = known(family);
             let mut found = answer.unwrap_or_default().addresses;
-            // Prefer known addresses, so that a long answer in changing order yields the same addresses each time.
+            // Only `MAX_ADDRESSES` addresses are kept. Prefer those that the site already has, so that the choice stays
+            // stable when the resolver reorders a long answer.
             found.sort_by_key(|address| (!known.contains(address), *address));
             found.truncate(MAX_ADDRESSES);
             let last = self.last.insert(family, found.clone());
@@ -94,8 +95,8 @@ impl Resolution {
         after
     }
 
-    /// Returns the unchanged addresses with a warning that the host name cannot be resolved. The warning is set on one
-    /// family only.
+    /// Returns the site's previous addresses, with a warning that its host name cannot be resolved. The warning is
+    /// attached to only one IP family, as it concerns the whole host name.
     fn troubled(
         &self,
         before: &DetectedAddresses,
@@ -139,8 +140,9 @@ mod tests {
             Self(Resolution::new(host), DetectedAddresses::default())
         }
 
-        /// Feeds in an answer with these last octets. Returns the last octets of the site's addresses, the seconds
-        /// until the next lookup, and whether a problem is reported.
+        /// Simulates a lookup of the site's host name that returns `192.0.2.x` for each `x` in `octets`. Returns the
+        /// `x` of each address that the site then has, the seconds until the next lookup, and whether a problem is
+        /// reported.
         fn after(&mut self, octets: &[u8], ttl: u32) -> (Vec<u8>, u64, bool) {
             let address = |last: &u8| IpAddr::from([192, 0, 2, *last]);
             let answer = HostAnswer {

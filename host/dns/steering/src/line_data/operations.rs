@@ -224,8 +224,8 @@ impl LineData {
         change(&self.member, name, expected, None, decide).await
     }
 
-    /// Changes an existing line source with `edit`. If `edit` returns `false`, fails with a conflict whose message ends
-    /// in `lack`.
+    /// Applies `edit` to an existing source of ISP line data. If `edit` returns `false`, fails with a conflict error;
+    /// `lack` is the error's text about what the source is missing.
     async fn edit(
         &self,
         name: &str,

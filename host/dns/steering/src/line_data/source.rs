@@ -133,7 +133,7 @@ impl Version {
         self.networks.iter().sum()
     }
 
-    /// The store keys of this version's chunks, in order.
+    /// The store keys of the chunks that hold this version of a list of IP networks, in order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = String> {
         (0..self.chunks).map(|number| format!("{CHUNKS}{}/{number}", self.id))
     }
@@ -169,8 +169,8 @@ impl Source {
         ))
     }
 
-    /// Starts to use a new version of the networks. If its content equals the current version, the stored chunks are
-    /// kept instead.
+    /// Makes `new` the active version of this source's list of IP networks. If its content equals that of the active
+    /// version, the active version stays.
     pub(crate) fn switch_to(&mut self, new: Version) {
         self.held = None;
         if self.data.as_ref().is_none_or(|old| old.digest != new.digest) {

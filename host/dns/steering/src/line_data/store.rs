@@ -51,7 +51,8 @@ pub(crate) async fn change(
         let is_kept =
             |version: &Version| new.iter().flat_map(Source::versions).any(|it| it == version);
         if let Some(upload) = upload.filter(|(version, _)| is_kept(version)) {
-            // Guard the chunks: during a very slow import, the leader may have deleted them as abandoned.
+            // Commit only if the uploaded chunks of the network list are still stored. During a very slow import, the
+            // leader may have deleted them as abandoned.
             for (key, revision) in chunks.get_or_try_init(|| write_chunks(member, upload)).await? {
                 txn = txn.guard(SPACE, key.as_str(), *revision);
             }

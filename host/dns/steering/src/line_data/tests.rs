@@ -9,7 +9,8 @@ use crate::line_data::schedule::sweep;
 use crate::line_data::source::{CHUNKS, SPACE, Source, Version};
 use crate::line_data::{LineData, LineImport};
 
-/// A source with all fields of feature level 2. Every later release must read it without a loss.
+/// A fixture: the stored JSON of a source of ISP line data, with all fields of feature level 2. Every later release
+/// must read it without loss.
 fn stored() -> Value {
     let version = |id: &str, networks: [usize; 2]| {
         json!({"id": id, "digest": id, "bytes": 9, "chunks": 1, "format": "list", "networks": networks,

@@ -21,7 +21,8 @@ pub struct LineSourceView {
     /// The priority that was set for this list of IP networks, if any. It decides where lists overlap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
-    /// The masked URL of the downloaded file: its host, with `/set` in place of the rest.
+    /// The download URL, masked because it may contain a secret: everything after the host is replaced by the
+    /// placeholder `/set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     /// The time between two downloads. Milliseconds.

@@ -44,7 +44,8 @@ pub struct AddressTracker {
 /// The state of address detection at one of this member's sites.
 struct SiteTracking<'a> {
     site: &'a Site,
-    /// Whether a detection without any answer means that the site is down.
+    /// Whether looking up the site's public address doubles as a check of its uplink: if the lookup gets no answer at
+    /// all, the site counts as down.
     is_uplink: bool,
     tallies: BTreeMap<Family, UplinkTally>,
     claims: &'a AddressClaims,

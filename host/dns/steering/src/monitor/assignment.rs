@@ -47,9 +47,9 @@ impl Decision {
     }
 }
 
-/// Computes the writes for the services whose lines move to other sites. `foreseen` is the health that results if the
-/// latest probe results are confirmed; a move that would not be made with that health is postponed. `leaves_out` says
-/// whether the group supports omitting dead addresses from records.
+/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the health expected once
+/// the latest probe results are confirmed; a move that it would not justify is postponed. If `leaves_out` is set, a
+/// site's dead addresses are also omitted from its records.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,

@@ -28,7 +28,8 @@ use crate::policies::{Advices, Policies};
 /// How many documents one transaction writes.
 const BATCH: usize = 500;
 
-/// Results that the leader can reuse as long as the snapshot does not change.
+/// The leader's inputs and intermediate results for judging health and assigning ISP lines to sites. They are reused
+/// until the store snapshot changes.
 #[derive(Default)]
 struct AssignmentCache {
     snapshot: SteeringSnapshot,
@@ -45,7 +46,8 @@ struct AssignmentCache {
     patience: Option<Patience>,
     /// The earliest time at which a decision can change without any new input.
     again_ms: u64,
-    /// Whether the group's feature level allowed leaving dead addresses out of records at the last decision.
+    /// Whether all members supported omitting dead addresses from DNS records when ISP lines were last assigned to
+    /// sites. Kept to detect a change.
     leaves_out: bool,
     advices: Advices,
 }
@@ -59,7 +61,8 @@ pub(crate) struct Writes {
     pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that ISP lines are moved to.
     pub(crate) moved_to: Vec<SiteCode>,
-    /// Whether a move of an ISP line to another site was postponed until the next probe results.
+    /// Whether these writes omit a move of an ISP line to another site, because probe results that are still
+    /// unconfirmed could change that move.
     pub(crate) is_postponed: bool,
 }
 

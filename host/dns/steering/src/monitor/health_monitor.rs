@@ -38,11 +38,11 @@ const HERE: &str = "steering/here";
 #[derive(Default)]
 struct Watches {
     tasks: JoinSet<()>,
-    /// The cancellation token of each target's probe task. A probe that is running when its task is cancelled still
-    /// counts towards its site's failure count.
+    /// The cancellation token of each target's probe task. A probe that is in flight at cancellation still finishes,
+    /// and its result updates the site's count of consecutive failures.
     ends: BTreeMap<TargetId, CancellationToken>,
-    /// The counts of consecutive probe failures. The key is what is checked at which site, whether the address is IPv4,
-    /// and the check. It omits the address, so that a count survives a change of the site's address.
+    /// Counts consecutive probe failures, keyed by (description of the check and site, is IPv4, check). The key has no
+    /// address, so that a count survives a change of the site's address.
     failures: HashMap<(Message, bool, Check), Failures>,
 }
 

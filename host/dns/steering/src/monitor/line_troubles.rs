@@ -90,8 +90,8 @@ fn stranded(
     served: Option<&BTreeMap<&str, &LineCode>>,
 ) -> Message {
     let snapshot = health_view.snapshot;
-    // Skip services that have a record for this very line. Such a service moves the line to another site, or else is
-    // reported as `service-unserved`.
+    // List only the services that have no record of their own for this ISP line. A service with such a record either
+    // moves the line to another site or is reported as `service-unserved`.
     let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
     let failing = without_line.map(|(name, _)| *name).filter(|name| {
         let service = snapshot.services.get(*name).map(|it| &it.document);

@@ -47,7 +47,8 @@ struct Case<'a> {
 }
 
 impl LineJudge {
-    /// Whether enough time has passed that unchanged check results can lead to another health verdict on an ISP line.
+    /// Whether a timer has expired that can change an ISP line's health verdict without new check results, such as the
+    /// grace period for members that stopped reporting.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.again_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
@@ -194,8 +195,8 @@ impl Case<'_> {
         }
     }
 
-    /// The event for a changed health verdict on an ISP line. There is none while the Raft voters see the target down,
-    /// because their event covers it.
+    /// Builds the log event for a change in a target's health as seen from one ISP line. `None` while the Raft voters
+    /// see the target as down, because that outage has an event of its own.
     fn event(
         &self,
         line: &LineCode,

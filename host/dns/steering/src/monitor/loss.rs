@@ -39,23 +39,24 @@ pub struct SiteLoss<'a> {
 
 /// The predicted verdicts of the group after the death of a site.
 pub struct LossVerdicts {
-    /// The predicted state right after the site dies, before any check has failed: it only lacks the latencies measured
-    /// by the members that die with the site. `None` if none of those members checks from an ISP line.
+    /// The simulated store snapshot right after a site dies, before any check has failed. The only change is that the
+    /// latencies measured by the site's own members are gone. `None` if none of those members checks from an ISP line.
     pub undetected: Option<SteeringSnapshot>,
     /// The predicted state once the health checks of the dead site have failed.
     pub detected: SteeringSnapshot,
-    /// The predicted state once the per-line health verdicts of the members that die with the site have expired. `None`
-    /// if none of those members checks from an ISP line.
+    /// The simulated store snapshot for the last stage of a site's outage: the site's members are dead, and the health
+    /// verdicts that they gave for their ISP lines have expired. `None` if none of them checks from an ISP line.
     pub lapsed: Option<SteeringSnapshot>,
-    /// The longest time from the detection of the site's death (`detected`) until its members' per-line verdicts expire
-    /// (`lapsed`).
+    /// A dead site's members stop reporting, so the health verdicts that they gave for their ISP lines expire. This is
+    /// the longest time from the detection of the outage until that expiry.
     pub lapse_ms: u64,
     /// The checks that cannot mark some address of the site as down, because too few voters are able to run them.
     outvoted: HashSet<Check>,
     /// Whether the site is detected as down only because its member stops answering: the site has no health check, and
     /// the member dies with it.
     misses_member: bool,
-    /// How long it takes until the site's uplink counts as down, if the site's member survives and watches that uplink.
+    /// The time from the failure of a site's uplink until it counts as down. `None` unless the site's member watches
+    /// the uplink and stays alive in the simulated outage.
     uplink_ms: Option<u64>,
     /// How long the leader takes to collect the votes.
     voting_ms: u64,
@@ -90,8 +91,8 @@ impl SiteLoss<'_> {
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer =
             reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
-        // Re-evaluate the check targets outside the dead site only if their verdicts can change: a member that checks
-        // from an ISP line dies with the site, or a member sees some target down.
+        // Usually only the dead site's targets need a new verdict. Re-evaluate all targets if the dying members' votes
+        // may matter elsewhere: one of them checks from an ISP line, or some member already sees a target as down.
         let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
@@ -122,7 +123,8 @@ impl SiteLoss<'_> {
         };
         let detected = judge_at(after, self.now_ms);
         let grace_ms = judged.values().map(|it| RESTART_MS + it.0.first_verdict_ms()).max();
-        // If members are lost, the leader waits once for their answers to time out.
+        // If any members die, add one timeout period: the leader waits that long for their answers, however many they
+        // are.
         let waits_ms = u64::from(!self.lost.is_empty()) * ANSWER_WITHIN.as_millis() as u64;
         LossVerdicts {
             lapsed: grace_ms
@@ -190,8 +192,8 @@ impl SiteLoss<'_> {
         }
     }
 
-    /// If the site's member survives the loss of its uplinks, marks them as down in `after` and returns how long the
-    /// member takes to notice.
+    /// Simulates the failure of a site's uplinks while its member stays alive. Marks the uplinks as down in the
+    /// snapshot `after`, and returns how long the member takes to notice. `None` if the member dies too.
     fn lose_uplinks(&self, after: &mut SteeringSnapshot) -> Option<u64> {
         let site = self.site;
         if self.lost.contains(&site.member?) {
@@ -209,9 +211,9 @@ impl SiteLoss<'_> {
     }
 }
 
-/// Changes a member's predicted votes for its ISP line from "down" to "isolated" if it reaches no other site, because
-/// it must then suspect its own uplink. Only the `outvoted` targets are changed: those that too few voters can check to
-/// mark them down.
+/// Simulates a member that reaches no other site and so suspects its own uplink: its votes for its ISP line change from
+/// "down" to "isolated". This applies only to the targets in `outvoted`, which too few Raft voters can check to declare
+/// them down.
 fn doubt_uplink(
     observer: &mut MemberReport,
     snapshot: &SteeringSnapshot,
@@ -238,8 +240,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies to the snapshot the writes that concern the health check targets in `judged`, and skips the rest. The rest
-/// are spurious deletes, because the simulated decision was given only those targets.
+/// Applies simulated verdict writes to the snapshot, but only for the health check targets in `judged`. The simulation
+/// saw no other targets, so it wrongly deletes their verdicts as obsolete.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

@@ -82,7 +82,8 @@ impl SiteChecks {
         self.0.get(&site.code).into_iter().flatten()
     }
 
-    /// The current state of a site on an ISP line, without the number of services and the history.
+    /// Builds one cell of the health matrix: the current state of a site as seen from an ISP line. The cell's service
+    /// count and health history are not filled in.
     pub(crate) fn cell(
         &self,
         line: &LineCode,
@@ -139,8 +140,8 @@ pub(crate) fn observed_lines(snapshot: &SteeringSnapshot) -> BTreeSet<&LineCode>
     all.flat_map(|it| it.document.lines.keys()).collect()
 }
 
-/// For each site, the services that send the clients of `line` there, each with the line whose record those clients
-/// get.
+/// For each site, the services that send the clients of the ISP line `line` there. Each service maps to the line of the
+/// DNS record used: `line` itself, or a broader line that it falls back to.
 pub(crate) fn services_by_site<'a>(
     snapshot: &'a SteeringSnapshot,
     line: &LineCode,

@@ -33,8 +33,8 @@ pub(crate) struct TargetObservation {
     /// The smoothed duration of the target's probes. Only a member that checks from an ISP line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
-    /// For how many seconds the target has not answered. Set only while the target is down because of timeouts, and for
-    /// so short a time that a service may still tolerate it.
+    /// For how many seconds the target has not answered. Set only while probes time out and the outage is still short
+    /// enough for a service to wait it out instead of failing over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) silent_s: Option<u32>,
     /// Whether the target is under suspicion: its last probe failed, or one timed out recently. Never set for a target
@@ -101,7 +101,8 @@ pub struct OwnObservations {
 
 struct Log {
     cursor: Cursor,
-    /// The observation of each target, with the sequence number of its last change that must be reported.
+    /// The latest health observation of each target, with the value of the change counter when it last changed. The
+    /// counter lets the leader fetch only new changes.
     targets: HashMap<TargetId, (u64, TargetObservation)>,
 }
 
@@ -155,8 +156,8 @@ impl OwnObservations {
         match targets.get_mut(target) {
             Some((_, known)) if known.news() == now.news() => *known = now,
             known => {
-                // Do not wake the leader for a first result. Its next poll then collects the results of many new
-                // targets, and stores them together.
+                // Do not wake the leader for a target's first probe result. The leader's next regular poll then
+                // collects the results of many new targets, and stores them together.
                 let before = known.map(|(_, known)| (known.state, known.vote));
                 if before
                     .is_some_and(|it| it.0 != TargetState::Unknown && it != (now.state, now.vote))
@@ -252,8 +253,9 @@ mod tests {
         own.set(&TargetId(target.to_owned()), seen);
     }
 
-    /// Requests a report from `own` and applies it to `view`. Returns how many observations were sent, whether a vote
-    /// may have changed, and the target states in `view` afterwards.
+    /// Simulates one poll by the leader: fetches a member's health observations (`own`) into the leader's copy
+    /// (`view`). Returns how many were sent, whether an up/down vote may have changed, and each target's state
+    /// afterwards.
     fn ask(own: &OwnObservations, view: &mut MemberView) -> (usize, bool, Vec<TargetState>) {
         let text = serde_json::to_string(&own.report(&view.question())).unwrap();
         let has_changed = view.update(serde_json::from_str(&text).unwrap());

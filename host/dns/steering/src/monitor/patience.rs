@@ -38,9 +38,9 @@ impl Patience {
         all
     }
 
-    /// Adjusts the members' reports before the vote, so that an unresponsive target stays up while every name that
-    /// depends on it still tolerates the silence. A longer silence is rounded down to the longest tolerance that it
-    /// exceeds. Its length is reported only if `can_store` is set.
+    /// Adjusts the members' health reports before the vote. A target that times out still counts as up while every
+    /// service that uses it tolerates an outage of that length. Otherwise the outage's length is rounded down to the
+    /// longest tolerance that it has reached. The length is passed on only if `can_store` is set.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
@@ -123,8 +123,9 @@ pub(super) fn foreseen(
     foreseen
 }
 
-/// Undoes each line move from `before` to `after` that is not also in `foreseen`, the assignment that results if the
-/// latest probe results are confirmed. Returns whether any move was undone.
+/// Postpones moves of ISP lines between sites that would soon be revised. `foreseen` is the assignment expected once
+/// the latest probe results are confirmed. A line on which `after` disagrees with it is reset to its sites in `before`.
+/// Returns whether any line was reset.
 pub(super) fn postpone(before: &Owners, after: &mut Owners, foreseen: &Owners) -> bool {
     let mut is_postponed = false;
     for (line, families) in before.lines.iter() {

@@ -11,8 +11,8 @@ use serde::de::DeserializeOwned;
 /// How long another member may take to answer. Enough for the round trip to another city.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_millis(1_000);
 
-/// Registers a handler that answers other members' requests on `topic` from `part`. Once `part` is dropped, the answer
-/// is empty.
+/// Registers `answer` as the handler for other members' requests on `topic`. `part` is the component that the handler
+/// reads, and is held weakly: once it is dropped, replies are empty.
 pub fn answer<P: Send + Sync + 'static, T: Serialize>(
     member: &Member,
     part: &Arc<P>,

@@ -50,8 +50,8 @@ impl ProbeLoop<'_> {
         }
         let bell = vantage.map(|it| it.bell(id)).unwrap_or_default();
         let (mut under_way, mut late) = (FuturesUnordered::new(), FuturesUnordered::new());
-        // `due` is when the next regular probe starts. Another target's loop can request an earlier probe through
-        // `bell`, but not before `soonest`.
+        // The next regular probe starts at `due`. Another target's probe loop may ask for an earlier probe, which is
+        // rate-limited: it never starts before `soonest`.
         let (mut due, mut soonest) = (Instant::now(), Instant::now());
         loop {
             let (is_idle, has_room) = (under_way.is_empty(), under_way.len() < watch.at_once());

@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 use crate::monitor::evaluator::{Evaluator, Writes};
 use crate::monitor::matrix::{LineSiteView, SiteChecks, observed_lines};
 
-/// The shortest time between two samples of line health. A new decision triggers a sample before `LONGEST_PAUSE` has
-/// passed.
+/// The minimum time between two samples for the health history of ISP lines. A sample is taken whenever the leader
+/// changes a verdict or an assignment, and at least every `LONGEST_PAUSE`.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
@@ -42,7 +42,8 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
             false
         });
         sleep(SHORTEST_PAUSE).await;
-        // These waits cannot fail, because the monitor keeps the snapshot channel open.
+        // The results of `wait_for` can be ignored: it fails only if the sender of `snapshots` is dropped, and the
+        // monitor keeps it alive.
         if is_idle {
             let _ = snapshots.wait_for(|it| !it.line_verdicts.is_empty()).await;
         } else {
@@ -53,8 +54,8 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
 }
 
 impl Recorder {
-    /// Records the current health of all lines. Returns `true` if there is nothing to do: no member checks from an ISP
-    /// line, and no history is stored.
+    /// Adds a sample to the stored health history of each ISP line and site. Returns `true` if sampling can pause,
+    /// because no member checks from an ISP line and no such history exists.
     async fn look(&mut self, evaluator: &Evaluator<'_>) -> Result<bool, SteeringError> {
         let (store, now_ms) = (&evaluator.monitor.store, now_ms());
         let cells = self.cells(&store.snapshot(), now_ms);
@@ -79,7 +80,8 @@ impl Recorder {
                     after.latencies.extend(mean.add(now_ms, present.latency_ms));
                     after.record(now_ms, present.state, present.latency_ms);
                 }
-                // Record the state as unknown: no member checks from this line any more, or the site was deleted.
+                // Record the site's reachability from this ISP line as unknown: no member checks from the line any
+                // more, or the site was deleted.
                 None => after.record(now_ms, Reachability::Unknown, None),
             }
             if after != before {
@@ -115,7 +117,7 @@ impl Recorder {
 /// The mean of a latency over one step of the history, weighted by time.
 #[derive(Default)]
 struct StepMean {
-    /// The time of the last sample. `latency_ms` has applied since then.
+    /// When the latency was last sampled. For the time-weighted mean, `latency_ms` counts as constant since then.
     looked_ms: u64,
     latency_ms: Option<u32>,
     /// The sum of each latency times its duration. `measured_ms` is the sum of the durations.

@@ -23,7 +23,7 @@ use crate::monitor::vantage::Vantage;
 use crate::monitor::verdicts::changed_verdicts;
 use crate::policies::Advices;
 
-/// The result of a probe. A failure takes the whole timeout.
+/// The result of a simulated probe. The simulation treats every failed probe as lasting until its timeout.
 pub type ProbeResult = Result<Probed, ProbeFailure>;
 
 /// The members of a simulated group, and its stored state.

@@ -88,8 +88,8 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// The observation to report for a new address before its first probe: down, if the site's other addresses have
-    /// failed enough. Otherwise `None`.
+    /// Lets a site's new address start as down, before its first probe, if the site's other addresses have reached the
+    /// check's failure threshold. Returns that initial observation, or `None` if they have not.
     pub(crate) fn inherit(&mut self, of_site: &Failures, now_ms: u64) -> Option<TargetObservation> {
         of_site.are_enough(&self.pace).then(|| {
             self.tally.presume_down(now_ms);
@@ -131,7 +131,8 @@ impl<'a> TargetWatch<'a> {
         if is_urgent { self.pace.down_after.clamp(1, MOST_AT_ONCE) as usize } else { 1 }
     }
 
-    /// Whether the target's silence is still short enough that an answer after the timeout could prevent a failover.
+    /// Whether the target has been timing out only briefly, so that a slow reply could still show that it is alive and
+    /// prevent a failover.
     pub(crate) fn awaits_late_answer(&self) -> bool {
         self.silence.is_running()
     }
@@ -178,8 +179,8 @@ impl<'a> TargetWatch<'a> {
         if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
             self.silent_at = Some(ended);
         }
-        // Remember a timeout for the duration of two more probes. If this member's own link was at fault, it takes two
-        // probes of the other targets to show that.
+        // Keep the target under suspicion for two probe rounds after a timeout. If this member's own link caused the
+        // timeout, the other targets need that long to show as failing too.
         let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
             + self.pace.timeout(TargetState::Down);
         self.silent_at.take_if(|at| ended > *at + 2 * round);

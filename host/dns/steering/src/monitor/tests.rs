@@ -76,8 +76,8 @@ impl Leader {
         leader
     }
 
-    /// Sets the vote of the member on the line `code` for the targets whose descriptions end in `at`, and runs the
-    /// leader's decision a second later.
+    /// Simulates that the member on the ISP line `code` votes `vote` on some health check targets, and runs the
+    /// leader's decision a second later. `at` selects the targets by a suffix of their description.
     fn sees(&mut self, code: &str, at: &str, vote: LineVote, latency_ms: u32) -> usize {
         let is_up = vote == LineVote::Up;
         for (id, (target, _)) in self.snapshot.purposes() {

@@ -30,18 +30,19 @@ pub(crate) struct Vantage(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     groups: Vec<Peers>,
-    /// The targets that this member votes on, each with its address and the indexes of the groups of targets that it is
-    /// compared with.
+    /// The targets that this member votes on for its ISP line. Each has its address, and indexes into `groups`: the
+    /// other targets whose probes show whether this member's uplink works.
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
-    /// When the last probe of a target began, if it succeeded.
+    /// The targets whose latest probe succeeded, each with the start time of that probe.
     reached: HashMap<TargetId, Instant>,
     /// For each target, a signal that triggers a probe ahead of schedule.
     bells: HashMap<TargetId, Arc<Notify>>,
 }
 
 impl Known {
-    /// The reachable targets that prove this member's uplink works when the target `id` fails, each with the start of
-    /// its last probe. Only other addresses of the same family count, because an uplink can lose IPv6 alone.
+    /// The other targets that this member still reaches, which show that a failure of `id` is not caused by its own
+    /// uplink. Each comes with the start time of its latest probe. Only other addresses of the same IP family count,
+    /// because an uplink can lose IPv6 alone.
     fn reached_peers(&self, id: &TargetId) -> impl Iterator<Item = (&TargetId, Instant)> {
         self.judged.get(id).into_iter().flat_map(move |(own, groups)| {
             let peers = groups.iter().flat_map(|index| &self.groups[*index]);
@@ -52,14 +53,14 @@ impl Known {
 }
 
 impl Vantage {
-    /// Works out from a snapshot which targets this member compares with one another to tell a dead site from a failure
-    /// of its own uplink.
+    /// Chooses reference targets for each health check target. A failed probe is blamed on the site only if a reference
+    /// target is reachable; otherwise this member's own uplink may be down.
     ///
-    /// A service's check is compared with the same check at other sites. So a check that this member cannot pass
-    /// anywhere (for lack of a certificate, say) moves no line. A site's own check is compared with all checks except
-    /// those of last-resort sites, so that a member which reaches only a last resort does not move its line there. The
-    /// member's own site is left out, because checking it does not test the uplink and may fail from behind the site's
-    /// router.
+    /// For a service's check, the references are the same check at other sites. So a check that this member cannot pass
+    /// anywhere (for lack of a certificate, say) causes no failover. For a site's own check, the references are all
+    /// checks except those of last-resort sites. So reaching only a last resort does not cause a failover to it. The
+    /// member's own site is never used, because checking it does not test the uplink and may fail from behind the
+    /// site's router.
     pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document);
@@ -95,7 +96,8 @@ impl Vantage {
         (known.groups, known.judged) = (groups, judged);
     }
 
-    /// Records the last probe of a target: when it began, if it succeeded. Returns whether this member votes on it.
+    /// Records the outcome of a target's latest probe. `began` is the start time of a successful probe, or `None` for a
+    /// failed one. Returns whether this member votes on the target for its ISP line.
     pub(crate) fn record(&self, id: &TargetId, began: Option<Instant>) -> bool {
         let mut known = self.0.lock();
         let votes = known.judged.contains_key(id);
@@ -112,13 +114,14 @@ impl Vantage {
         newest.map_or(Elsewhere::Unreached, Elsewhere::Reached)
     }
 
-    /// The signal that asks for an early probe of this target, when the vote on another target depends on it.
+    /// The signal that triggers an early probe of this target. It is used when another target fails, to check quickly
+    /// that this member's own uplink still works.
     pub(crate) fn bell(&self, id: &TargetId) -> Arc<Notify> {
         Arc::clone(self.0.lock().bells.entry(id.clone()).or_default())
     }
 
-    /// Triggers early probes of some targets that are comparable to `id`, so that the vote on `id` need not wait for
-    /// their interval.
+    /// Triggers early probes of a few other targets after `id` has failed. This member votes `id` down only once
+    /// another probe shows that its own uplink works, and that should not wait for the regular interval.
     pub(crate) fn call_peers(&self, id: &TargetId) {
         let known = self.0.lock();
         let mut peers = Vec::from_iter(known.reached_peers(id));

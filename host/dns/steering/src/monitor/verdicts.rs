@@ -99,8 +99,9 @@ fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<V
     }
 }
 
-/// Whether a target is stored as up although every voter that can check it sees it down, and those voters are too few
-/// to mark it down. The caller deletes such a verdict, so that it cannot keep a dead site up.
+/// Whether a target's stored verdict is "up" although all voters that can probe it see it down. This happens when the
+/// other voters cannot probe it, so that "down" gets too few votes. The caller deletes the stale verdict, so that a
+/// dead site does not count as up forever.
 fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
     verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
 }

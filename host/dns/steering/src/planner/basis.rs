@@ -15,7 +15,8 @@ pub(crate) struct Basis {
     pub(super) binding: (String, Revision),
     pub(super) desired: HashMap<DomainName, Revision>,
     pub(super) services: HashMap<DomainName, Revision>,
-    /// The keys and revisions of the documents of services and of the sites that serve their ISP lines, by domain name.
+    /// For each domain name, the keys and revisions of the remaining documents that the plan depends on: its services,
+    /// and their assignments of ISP lines to sites.
     pub(super) others: HashMap<DomainName, Vec<(String, Revision)>>,
 }
 

@@ -34,17 +34,20 @@ pub trait Clusters: Send + Sync {
     /// The addresses of the nodes that a service follows.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
 
-    /// Completes when the host name of a followed node may resolve to another address, which the store does not show.
+    /// Completes when the IP address behind a database node's host name may have changed. Watching the store does not
+    /// reveal such a change.
     async fn hosts_moved(&self) {
         std::future::pending().await
     }
 
-    /// All nodes of the shards that a service follows, whatever their role. Empty if they are not known.
+    /// All database nodes, masters and replicas, of the shards that a service's DNS records point to. Empty if they are
+    /// not known.
     async fn placement(&self, _target: &ClusterTarget) -> Vec<PlacedNode> {
         Vec::new()
     }
 
-    /// Whether a change of this key in the clusters' space of the store can change the nodes that `target` follows.
+    /// Whether a write to `key`, a store key of cluster management, can change which database nodes the DNS target
+    /// `target` points to.
     fn depends_on(&self, _target: &ClusterTarget, _key: &str) -> bool {
         true
     }

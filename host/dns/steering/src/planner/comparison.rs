@@ -17,7 +17,8 @@ use super::learnt::Learnt;
 use crate::connections::{CopyBinding, ProviderCalls};
 use crate::hosts::cname_targets;
 
-/// What a comparison depends on, besides the desired, the existing and the owned record sets.
+/// The context for comparing a zone's desired records with those at the provider: the provider, its capabilities, the
+/// services and the sites.
 pub(super) struct Comparer<'a> {
     pub(super) zone: &'a ZoneName,
     pub(super) held: &'a CopyBinding,
@@ -38,7 +39,8 @@ pub(super) struct Compared {
     pub(super) attributes: Vec<NameWrite<AttributesAt>>,
     pub(super) desired: Vec<Desired>,
     pub(super) kept: BTreeMap<RecordKey, Message>,
-    /// Maps the provider's own line codes to Portolan's codes for nested lines, such as `CT-gd`.
+    /// Maps the provider's own ISP line codes to Portolan's codes for regional lines, such as `CT-gd` (China Telecom in
+    /// Guangdong).
     pub(super) nested_lines: BTreeMap<LineCode, LineCode>,
 }
 
@@ -92,8 +94,9 @@ impl Comparer<'_> {
             .map_err(|error| provider.failed("normalize", error))?;
         let refused_texts =
             leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized).await;
-        // Do not rewrite a set only because the provider would raise its TTL in a write. The TTL of a proxied set is
-        // the provider's choice, so ignore it too.
+        // Treat the existing TTL as correct in two cases, to avoid a needless write. Either it equals the desired TTL,
+        // although the provider would raise that value on a write. Or the set is proxied, so the provider chooses the
+        // TTL.
         for desired in &desired {
             if let Some(Ok(normal)) = normalized.get_mut(&desired.key)
                 && let Some(existing) = observed.sets.get(&desired.key)

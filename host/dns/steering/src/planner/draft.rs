@@ -24,7 +24,7 @@ use crate::connections::{CopyBinding, ProviderCalls};
 /// An editable copy of the stored state of a part of a zone at one provider. The caller adds the records read from the
 /// provider, makes changes, and gets the plan that the reconciler would make.
 pub struct ZoneDraft {
-    /// The zone, and the number that identifies its copy at this provider.
+    /// Identifies the zone, and which of its DNS providers this draft is for.
     pub copy: ZoneCopy,
     /// The provider binding that has this copy of the zone.
     pub held: CopyBinding,

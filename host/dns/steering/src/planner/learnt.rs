@@ -1,5 +1,5 @@
-//! Remembers the provider attributes and effective TTLs of records, and gives the attributes to the records that
-//! reconciliation creates.
+//! Remembers what was read from DNS providers: each record's provider-specific attributes, and the TTL that clients
+//! really get. The attributes are reapplied when reconciliation recreates a record.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -33,8 +33,9 @@ impl Learnt {
         })
     }
 
-    /// Copies a name's remembered provider attributes to the records that are about to be created there. Returns the
-    /// writes that save the current attributes, which must be committed before any record is deleted.
+    /// Gives records that are about to be created the provider-specific attributes that earlier records at their name
+    /// had. Also returns store writes that save the attributes just read from the provider. Commit those before
+    /// deleting any record.
     pub(super) fn carry(
         &self,
         desired: &mut [Desired],
@@ -71,8 +72,8 @@ impl Learnt {
             .collect()
     }
 
-    /// Computes the writes for the service names whose effective TTL at the provider being reconciled differs from the
-    /// stored one.
+    /// Returns the store writes that update the saved TTL that clients really get for each service name from this
+    /// provider. Names whose TTL is unchanged get no write.
     pub(super) fn client_ttls(
         &self,
         services: &[Served],

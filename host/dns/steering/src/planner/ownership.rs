@@ -46,8 +46,9 @@ impl OwnershipIndex {
         self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
     }
 
-    /// Of the record sets that were written through an earlier provider, those that a service or an operator-defined
-    /// record still covers. A plan may delete these, for example when they are paused or their server is dead.
+    /// Record sets written through the zone's previous provider are normally protected from deletion. Returns the
+    /// exceptions: those that a service or an operator-defined record still manages. They may be deleted, for example
+    /// when paused or when their server is dead.
     pub(super) fn still_declared(
         &self,
         desired: &[Desired],
@@ -59,9 +60,9 @@ impl OwnershipIndex {
         steered.filter(|it| it.leads_to_servers()).chain(fixed).cloned().collect()
     }
 
-    /// Removes from a plan the deletions of record sets that were written through an earlier provider and have no
-    /// replacement, and leaves those sets unmanaged. The operator who removed that provider was told that its records
-    /// stay, and clients may depend on them.
+    /// Keeps `plan` from deleting record sets that Portolan wrote through the zone's previous DNS provider, unless it
+    /// replaces them. They stay, unmanaged. The operator who removed that provider was told that its records stay, and
+    /// clients may depend on them.
     pub(super) fn spare_inherited(&self, plan: &mut Plan, declared: &BTreeSet<RecordKey>) {
         let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);

@@ -12,15 +12,16 @@ use portolan_steering_store::{
     keys,
 };
 
-/// Whether a service has a wildcard name that lies above this name.
+/// Whether `name` falls under the wildcard name of some service, as `a.b.example.com` falls under `*.example.com`.
 pub(crate) fn is_below_wildcard(store: &SteeringStore, zone: &ZoneName, name: &DomainName) -> bool {
     let mut keys =
         wildcards_above(name, zone).map(|it| keys::at_name(ServicesAt::PREFIX, zone, &it));
     keys.any(|key| store.member.peek(Space::Steering, &key).is_some())
 }
 
-/// The CNAMEs to add at the empty non-terminals in `scope`, which a service's wildcard name would otherwise not match.
-/// `records` and `services` must be the documents of that scope.
+/// A DNS wildcard does not match an empty non-terminal (a name that has only subdomains). Returns the CNAMEs that fill
+/// these gaps under services' wildcard names. `scope` selects the names to examine; `records` and `services` must be
+/// loaded for those names.
 pub(super) async fn cnames(
     store: &SteeringStore,
     zone: &ZoneName,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use portolan_lines::Advice;
 
-/// The last advice for each service that has one. Cheap to clone.
+/// For each service, the latest proposal of its steering policy plugin on which sites should serve its ISP lines. Cheap
+/// to clone.
 #[derive(Clone, Default)]
 pub struct Advices(pub(crate) Arc<BTreeMap<String, Arc<Advice>>>);
 

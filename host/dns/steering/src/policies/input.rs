@@ -25,7 +25,7 @@ pub(crate) struct Input {
     offers: BTreeMap<LineCode, Offer>,
 }
 
-/// Builds the current policy input for one service.
+/// Builds the input for a service's steering policy plugin from the present state of the sites and their health.
 pub(crate) fn present(stored: &SteeringSnapshot, service: &str) -> Option<Input> {
     let (service, addresses) = (&stored.services.get(service)?.document, stored.addresses());
     let health = SnapshotHealth::new(stored, &addresses, now_ms());

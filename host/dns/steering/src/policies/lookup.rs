@@ -55,7 +55,8 @@ impl Policies {
         self.plugins.get_or_init(|| plugins);
     }
 
-    /// Makes [`check`](Self::check) use this version of its plugin, for a desired state that installs that version.
+    /// Makes [`check`](Self::check) use the given plugin version instead of the installed one. This lets a
+    /// configuration be validated against a plugin version that it will itself install.
     pub fn use_version(&mut self, version: Plugin) {
         self.tried = Some(version);
     }
@@ -133,8 +134,8 @@ impl Policies {
                 tried = policy.steer(&input.snapshot, &settings).await.map(drop);
             }
             match tried {
-                // Ignore the error "unusable input": it does not show that the new plugin version is broken, because
-                // the old version may lack the same reported data.
+                // An `Unusable` error means that the policy lacks input data that it needs. Do not count it against the
+                // new plugin version, because the old version may fail in the same way.
                 Ok(()) | Err(CallError::Policy { error: PolicyError::Unusable(_), .. }) => {}
                 Err(error) => drop(broken.insert(name, error.to_message())),
             }

@@ -88,7 +88,8 @@ async fn store_one(
     unless_overtaken(store.events().commit(txn, event.as_slice()).await)
 }
 
-/// Ignores a write that lost a race: it was based on an old snapshot, and the new snapshot starts another pass.
+/// Treats a conflict with a concurrent store write as success. No retry is needed, because the concurrent write
+/// triggers a new evaluation anyway.
 fn unless_overtaken<T>(written: Result<T, SteeringError>) -> Result<(), SteeringError> {
     match written {
         Err(error) if !error.is_lost_race() => Err(error),

@@ -24,13 +24,14 @@ pub(crate) struct ContestedSets(BTreeMap<RecordKey, Repairs>);
 struct Repairs {
     count: u32,
     last: Instant,
-    /// How long the next repair of the set is delayed after the last one.
+    /// The minimum time between two repairs of a record set that another writer keeps changing.
     pause: Duration,
     /// After this long without a repair, the other writer is assumed to have stopped.
     quiet: Duration,
     /// The data that the last repair wrote.
     ours: Option<RecordData>,
-    /// Whether any repair was later read back from the provider as it was written.
+    /// Whether a later read of the zone ever showed the record set exactly as Portolan had rewritten it. That proves
+    /// that the provider itself does not alter the data.
     has_held: bool,
 }
 
@@ -62,7 +63,8 @@ impl ContestedSets {
         self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
     }
 
-    /// Marks the repaired record sets for which no further change is planned, because they were read back as written.
+    /// Sets `has_held` on each record set that Portolan rewrote after an outside change and that the latest read shows
+    /// intact.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
         for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
             if let Some(repairs) = self.0.get_mut(&action.key)

@@ -18,7 +18,7 @@ pub(super) struct ZoneGauges {
 struct Figures {
     changes: usize,
     refused: usize,
-    /// When the copy was last in sync. Milliseconds since 1970.
+    /// When the zone's records at this provider last matched the desired state. Milliseconds since 1970.
     good_ms: Option<u64>,
 }
 
@@ -27,7 +27,8 @@ impl ZoneGauges {
         Arc::new(Self { meter: Arc::clone(meter), copies: Mutex::default() })
     }
 
-    /// Registers a zone copy. From then on, the zone counts as in sync only if this copy is.
+    /// Starts tracking the metrics of a zone at one DNS provider. The zone counts as in sync only if its records match
+    /// the desired state at every tracked provider.
     pub(super) fn add(&self, copy: &ZoneCopy) {
         self.copies.lock().insert(copy.clone(), Figures::default());
     }

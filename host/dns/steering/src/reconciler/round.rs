@@ -43,7 +43,7 @@ pub(crate) struct NextRound {
 
 /// Why a reconcile round ended early.
 enum EarlyEnd {
-    /// More urgent work waits for the zone.
+    /// The reconciliation stopped early to let more urgent work on the same zone run.
     GaveWay,
     /// Calls to the provider are paused after failures.
     Postponed(Postponed),
@@ -89,8 +89,9 @@ impl Round<'_> {
                 }
                 let waits = [verify_in, memory.next_try(Instant::now())];
                 let retry = waits.into_iter().flatten().min();
-                // If the vendor's quota limits the provider's calls, schedule the retry even if a periodic read is due
-                // sooner, because the quota can delay that read for a long time.
+                // A retry of the unfinished changes is normally skipped if the next periodic read comes sooner. Keep
+                // the retry if the vendor's quota limits the calls, because the quota can delay periodic reads for a
+                // long time.
                 let binding = memory.status.provider.as_ref();
                 let is_paced = binding.is_some_and(|it| connections.is_paced(it));
                 let retry = retry.filter(|retry| is_paced || *retry < interval);

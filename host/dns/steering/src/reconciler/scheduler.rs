@@ -64,7 +64,8 @@ pub(crate) struct Scheduler {
     /// The providers of each zone, as of the last store change that the scheduler has processed.
     copies: CopyIndex,
     tasks: BTreeMap<ZoneCopy, ZoneTask>,
-    /// The per-provider copies of zones without a running reconcile round, ordered by the time of their next round.
+    /// The queue of upcoming reconciliations, ordered by due time. It has one entry for each zone and provider that is
+    /// not being reconciled right now.
     waiting: BTreeSet<(Instant, ZoneCopy)>,
     running: JoinSet<Finished>,
     /// The zone copy and the abort handle of each running round, by task id.
@@ -72,7 +73,8 @@ pub(crate) struct Scheduler {
     /// The addresses of the cluster nodes that each service pointed to when it was last checked.
     followed: BTreeMap<ServiceName, Result<Vec<IpAddr>, NodesUnknown>>,
     failovers: FailoverDetector,
-    /// The tracing context of the store write that is being processed.
+    /// The tracing context of the store change that the scheduler is handling, so that the reconciliations it triggers
+    /// can be traced back to it.
     cause: Option<Cause>,
 }
 
@@ -180,7 +182,8 @@ impl Scheduler {
         Ok(revision)
     }
 
-    /// Makes every zone with desired records due. Returns the revision at which they were read.
+    /// Schedules a reconciliation of every zone that has desired records. Returns the store revision at which the zones
+    /// were listed.
     async fn find_zones(&mut self) -> Result<Revision, SteeringError> {
         let store = &self.reconciler.store;
         let consistency = Consistency::Linearizable;
@@ -265,7 +268,8 @@ impl Scheduler {
                 self.name_due(&zone, &name, Priority::Change);
             }
         } else if key.starts_with(keys::SITES) || key.starts_with(keys::DETECTED_ADDRESSES) {
-            // Wait until the snapshot has this change, because rounds take the addresses of sites from the snapshot.
+            // Wait until the in-memory snapshot includes this store event, because the reconciliations scheduled below
+            // read the sites' addresses from the snapshot.
             let known = self.reconciler.store.snapshots.at(event.revision);
             self.term.run_until_cancelled(known).await;
             let is_routine = self.failovers.is_order(event) || self.failovers.is_new_answer(event);
@@ -303,7 +307,8 @@ impl Scheduler {
         }
     }
 
-    /// Forgets a zone copy whose provider has left, and aborts its round, which may be waiting for a dead provider.
+    /// Stops reconciling a zone at a provider that was removed from it. Aborts a running reconciliation, which may be
+    /// waiting for that provider to answer.
     fn end_task(&mut self, copy: &ZoneCopy) {
         if let Some(task) = self.tasks.remove(copy) {
             self.waiting.remove(&(task.due, copy.clone()));
@@ -335,8 +340,8 @@ impl Scheduler {
         }
     }
 
-    /// The services whose followed nodes have changed since the last call. With a `changed` key, only the services that
-    /// depend on that key are checked.
+    /// Returns the services that point to database nodes whose addresses have changed since the last call. If `changed`
+    /// names a modified store key, only the services that depend on that key are checked.
     async fn moved_clusters(&mut self, changed: Option<&str>) -> Vec<ServiceName> {
         let (snapshot, mut moved) = (self.reconciler.store.snapshot(), Vec::new());
         let services = snapshot.services.values().map(|it| &it.document);

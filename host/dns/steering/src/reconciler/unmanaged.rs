@@ -12,7 +12,8 @@ use portolan_dns::{Observation, RecordData, RecordKey, RecordSet};
 /// After this many writes in a row with side effects on other record sets, the provider is held responsible.
 const NO_COINCIDENCE: u32 = 3;
 
-/// Detects changes in one zone that Portolan did not ask for. It is kept only in memory, and may be lost at any time.
+/// Detects changes in one zone that Portolan did not ask for. Detection is best effort: the state is only in memory, so
+/// a restart or a change of leader resets it.
 #[derive(Default)]
 pub(crate) struct UnmanagedChanges {
     written: Option<LastWrite>,
@@ -35,7 +36,8 @@ impl UnmanagedChanges {
         self.written = Some(LastWrite { before: before.sets, asked: asked.collect() });
     }
 
-    /// Notes that more changes were sent before the zone was read as a whole again.
+    /// Adds `keys` to the record sets that Portolan itself has changed since the last full read of the zone, so that
+    /// they are not reported as outside changes.
     pub(crate) fn record_more(&mut self, keys: impl Iterator<Item = RecordKey>) {
         if let Some(written) = &mut self.written {
             written.asked.extend(keys);

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// The most record sets for which one reconcile round reports events in a zone that Portolan only watches.
 const NAMED: usize = 10;
 
-/// The changes that Portolan would have made, and that are still due.
+/// The record changes that a watch-only zone currently needs. Portolan would make them if it managed the zone.
 #[derive(Default, Clone)]
 pub(crate) struct WhatIf(BTreeMap<RecordKey, Unmade>);
 

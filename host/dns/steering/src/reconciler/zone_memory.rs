@@ -18,7 +18,7 @@ use super::unmanaged::UnmanagedChanges;
 use super::what_if::WhatIf;
 use crate::connections::backoff;
 
-/// The attempts at a change that is still due.
+/// Tracks the attempts to write one record change that the provider does not show yet.
 struct Attempts {
     /// The data to be written. If it changes, the count starts again.
     target: Option<RecordData>,
@@ -39,7 +39,7 @@ struct FullRead {
     is_remote: bool,
 }
 
-/// What the leader remembers about one zone copy between reconcile rounds.
+/// The leader's in-memory state for one zone at one DNS provider, kept between reconciliations.
 pub(crate) struct ZoneMemory {
     pub(crate) status: ZoneStatus,
     /// How many reconcile rounds have failed in a row.
@@ -122,8 +122,8 @@ impl ZoneMemory {
         let few = match &self.whole {
             None => FEW_NAMES,
             Some(whole) if whole.is_remote => (whole.record_sets / SETS_PER_NAME[0]).max(1),
-            // In a large zone of the embedded DNS server, read only the names that fail over, however many there are,
-            // because their batches are read on several cores.
+            // In a large zone of the embedded DNS server, never switch to reading the whole zone. Reading only the
+            // names that fail over is faster even if they are many, because their batches run on several cores.
             Some(_) if self.large().is_some() && self.failures == 0 => names.len(),
             Some(_) => 0,
         };
@@ -133,8 +133,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Updates the read interval in the status from how long a regular read had to wait. Small differences are ignored,
-    /// because every change of the status is stored.
+    /// Updates the time between zone reads that the status shows: the planned interval plus `waited`, the delay of the
+    /// last periodic read. Small differences are ignored, because every change of the status is stored.
     pub(crate) fn read_after(&mut self, least: Duration, waited: Duration) {
         let interval = self.interval(least) + Duration::from_secs(waited.as_secs());
         let ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
@@ -164,7 +164,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Replaces the pending changes in `scope` with `keys`. Returns the number of pending changes in the whole zone.
+    /// Records which record sets still need a change at the provider: among the domain names in `scope`, exactly those
+    /// in `keys`. Returns how many need a change in the whole zone.
     pub(crate) fn left(&mut self, scope: &Scope, keys: impl Iterator<Item = RecordKey>) -> usize {
         for key in Vec::from_iter(scope.entries(&self.pending).map(|(key, ())| key.clone())) {
             self.pending.remove(&key);
@@ -209,8 +210,9 @@ impl ZoneMemory {
         let zone = &self.status.zone;
         tracing::warn!(%zone, count = changed.len(), key = %first, "more has changed than was asked for");
         if let Some(times) = self.unmanaged.is_no_coincidence() {
-            // Raise the failure count to the number of writes with side effects, so that the backoff keeps growing
-            // although the reconciliations in between succeeded.
+            // `times` writes in a row have also changed record sets that Portolan did not ask to change. Raise the
+            // zone's failure count to that number, so that the backoff grows although the reconciliations in between
+            // succeeded.
             self.failures = self.failures.max(times);
             return Err(SteeringError::Unavailable(message!(
                 "dns-times-row-more-changed-zone",
@@ -228,9 +230,9 @@ impl ZoneMemory {
         Ok(changed.into_iter().map(trouble).collect())
     }
 
-    /// Divides a zone's planned record changes into due and waiting ones, and forgets attempts at changes that are not
-    /// planned any more. A deletion waits as long as another change at its name does. A repair that `is_urgent` waits
-    /// only after a failure.
+    /// Splits a zone's planned record changes into those to send now and those that are backing off. Forgets attempts
+    /// at changes that are not planned any more. A deletion is held back with any other change at its name, which may
+    /// be its replacement. If `is_urgent` accepts a repair of an outside change, it backs off only after a failure.
     pub(crate) fn sort(
         &mut self,
         scope: &Scope,
@@ -281,9 +283,8 @@ impl ZoneMemory {
         SortedChanges { due, waiting }
     }
 
-    /// Remembers that a change was made. It is due again only if the zone does not read back as written,
-    /// because the provider stored something else or another writer changes it back. The first repetition
-    /// follows at once, and later ones with growing pauses.
+    /// Records that the provider accepted a change. If a later read shows other data, because the provider altered it
+    /// or another writer undid it, the change is sent again. The first resend is immediate, and later ones back off.
     pub(crate) fn made(&mut self, action: &Action, options: &SteeringOptions, now: Instant) {
         // The embedded DNS server stores exactly what it is given, so there is nothing to track.
         if self.whole.as_ref().is_some_and(|it| !it.is_remote) {

@@ -17,11 +17,12 @@ pub(crate) struct LocalState {
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The ISP lines that this member allows the leader to move to another site. That requires that the member has a
-    /// quorum, is not serving or requesting the line by itself, and has no write in flight and no unreported move.
+    /// The ISP lines that this member lets the leader move to another site. The member must have a quorum. It must not
+    /// hold or claim the line from a time without a quorum, have a DNS write in flight, or have a takeover that it has
+    /// yet to report to the group.
     pub(crate) free: BTreeSet<LineKey>,
-    /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that this
-    /// member has read from the zone.
+    /// The ISP lines that no site has taken over or claimed during a loss of quorum. Sites announce both in TXT records
+    /// in the zone, which this member has read.
     pub(crate) clear: BTreeSet<LineKey>,
     pub(crate) status: SurvivorStatus,
     pub(crate) error: Option<Message>,

@@ -80,7 +80,8 @@ async fn try_to_merge(
     if new.is_empty() {
         return Ok(());
     }
-    // Each site reports its own actions, so a line move may be reported after a later move of the same line.
+    // Sites report their moves of an ISP line independently, so reports can arrive out of order. Pair each new move
+    // with the later moves already merged, to insert it before them.
     let moves = new.iter().filter_map(|action| {
         let later = merged_before.moves_after(action);
         let later = later.filter_map(|action| entry(store.member.id(), action, plan));

@@ -24,7 +24,8 @@ const LINES: &str = "steering/survivor-lines";
 /// A member's report on which ISP lines of a zone the leader may move to another site.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct FreeLines {
-    /// The lines that the member's site has neither taken control of nor asked for while it had no quorum.
+    /// The ISP lines that this member lets the leader move, because its site has neither taken them over nor claimed
+    /// them during a loss of quorum.
     free: BTreeSet<LineKey>,
     /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that the
     /// member has read from the zone.
@@ -36,8 +37,8 @@ struct FreeLines {
 pub(crate) struct MovePermit {
     /// The record sets that must not change, each with the reason.
     pub(crate) pinned: BTreeMap<RecordKey, Message>,
-    /// When the permit expires and must be requested again. `None` if no line of the zone can fail over without a
-    /// quorum.
+    /// When the leader's permission to move ISP lines between sites expires and must be requested again. `None` if no
+    /// line of the zone can fail over without a quorum.
     pub(crate) until: Option<Instant>,
 }
 
@@ -57,8 +58,8 @@ impl SurvivorSupervisor {
         });
     }
 
-    /// This member's report on which of a zone's lines the leader may move. `None` if its state of failover without a
-    /// quorum is missing or outdated for the zone.
+    /// Reports which of a zone's ISP lines the leader may move without fighting a site that took them over during a
+    /// loss of quorum. `None` if this member has no recent information on the zone.
     fn free_lines(&self, zone: &ZoneName) -> Option<FreeLines> {
         let zones = self.zones.lock();
         let state = zones.get(zone)?;
@@ -66,8 +67,8 @@ impl SurvivorSupervisor {
         is_recent.then(|| FreeLines { free: state.free.clone(), clear: state.clear.clone() })
     }
 
-    /// Asks the members of all sites that can move the zone's lines without a quorum which of those lines the leader
-    /// may move.
+    /// Gets the leader's permission to move a zone's ISP lines between sites. It asks each member whose site might have
+    /// taken over a line during a loss of quorum.
     pub(crate) async fn permit_to_move(&self, zone: &ZoneName) -> MovePermit {
         let Some(plan) = SurvivorPlan::of(&self.store.snapshot(), zone) else {
             return MovePermit::default();
@@ -90,9 +91,9 @@ impl SurvivorSupervisor {
     }
 }
 
-/// The record sets of the lines that the leader must not move. A line may move only if no member that answered objects.
-/// If some member did not answer, another must also have seen in the zone's heartbeat TXT records that no site wants
-/// the line.
+/// Returns the record sets that the leader must not change, because a site may have taken over their ISP line without a
+/// quorum. A line may move only if every member that answered reports it as free. If a member did not answer, another
+/// must also confirm from the sites' TXT records that no site claims the line.
 fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);

@@ -22,10 +22,11 @@ pub struct SurvivorPlan {
     /// The store revision of the last change to the documents that this configuration for failover without a quorum is
     /// derived from.
     pub(crate) revision: u64,
-    /// The highest sequence number among the actions that sites took without a quorum and that the group's history
-    /// already includes.
+    /// Sites number the failover actions that they take without a quorum. This is the highest number that the group has
+    /// already merged into its history.
     pub(crate) floor: u64,
-    /// The lines that can fail over while the group has no quorum, each with its sites in order.
+    /// One rule for each ISP line that can fail over without a quorum. It names the line's home site and the sites that
+    /// may take it over, in order.
     pub rules: Vec<LineRule>,
     /// The member that writes to the zone on behalf of each site.
     pub(crate) members: BTreeMap<SiteName, MemberId>,
@@ -135,7 +136,8 @@ impl SurvivorPlan {
         }
     }
 
-    /// The members of all sites that serve, or may take over, one of the zone's lines while there is no quorum.
+    /// The members that take part in the zone's failover without a quorum: one for each site that serves an ISP line or
+    /// may take one over.
     pub(crate) fn parts(&self) -> BTreeSet<MemberId> {
         let sites = self.rules.iter().flat_map(LineRule::sites);
         sites.filter_map(|site| self.members.get(site).copied()).collect()

@@ -127,7 +127,8 @@ fn line_that_no_other_site_can_take_over_gets_no_rule() {
     assert_eq!(plan(&without), None);
 }
 
-/// Builds the action of a site that took over the first configured ISP line from the other site, without a quorum.
+/// Builds a test record of a takeover of the plan's first ISP line without a quorum. The standby site takes it from the
+/// home site, or the reverse if `by_its_home` is set.
 fn took(plan: &SurvivorPlan, seq: u64, by_its_home: bool) -> SurvivorAction {
     let rule = &plan.rules[0];
     let (home, taker) = (rule.home.clone(), rule.takers[0].clone());

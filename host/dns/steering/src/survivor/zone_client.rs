@@ -191,7 +191,8 @@ impl ZoneClient {
         Some(with_values(&before.key, Some(before), ttl, values))
     }
 
-    /// Sends changes to the provider, unless `not_after_ms` has passed or `still` returns false.
+    /// Waits for the rate limit and sends the changes to the provider. Sends nothing if, after the wait, the deadline
+    /// `not_after_ms` has passed or the caller's precondition `still` (such as "the quorum is still lost") is false.
     async fn send(
         &self,
         calls: &ProviderCalls,
@@ -286,7 +287,8 @@ fn with_values(
     }
 }
 
-/// Converts the record sets that were read into the state machine's view of the zone.
+/// Converts record sets read from the provider into the input for failover without a quorum: each site's heartbeat
+/// texts, and the site that each ISP line points to.
 fn zone_of(reading: &CurrentPlans, sets: &BTreeMap<RecordKey, RecordSet>) -> ZoneReading {
     let values = reading.plan.sites().map(|site| {
         let set = sets.get(&value_key(&reading.plan.value_name(site)));

@@ -22,8 +22,8 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use super::zone_client::{CurrentPlans, ZoneClient};
 
-/// During failover without a quorum, a provider call is assumed to take effect either within the sites' heartbeat
-/// interval divided by this number, or never ([`Timing::flight`]).
+/// The sites' heartbeat interval divided by this number gives [`Timing::flight`]: the longest time that a provider call
+/// is assumed to need to take effect during failover without a quorum.
 const FLIGHTS: u32 = 8;
 /// The delay before retrying, if a zone's configuration for failover without a quorum could not be built.
 const RETRY: Duration = Duration::from_secs(5);
@@ -203,8 +203,8 @@ impl ZoneRunner {
                     }
                     running.memory_unwritten = written.is_err();
                 }
-                // Drop the state machine's command while the state file cannot be written. The state machine treats
-                // that like a lost call.
+                // Make no provider calls while the state file cannot be written. The failover logic copes with a
+                // skipped call as it does with a call that never gets a reply.
                 _ if running.memory_unwritten => {}
                 order => self.begin_call(running, order, quorum),
             }
@@ -286,8 +286,8 @@ impl ZoneRunner {
         self.publish(state);
     }
 
-    /// Publishes why failover without a quorum could not start for the zone. The member has then taken no lines, so it
-    /// does not keep the leader from moving them.
+    /// Publishes why failover without a quorum could not start for the zone. In that case this member has taken over no
+    /// ISP lines, so it need not block the leader's own failovers.
     fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
         tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;

@@ -96,8 +96,8 @@ impl Stage {
 #[tokio::test]
 async fn an_outage_of_five_minutes_loses_nothing() {
     let stage = Stage::new().await;
-    // Let the reconciler finish its pass after the first writes, so that the provider outage does not hit that pass. A
-    // failover ignores the backoff, so it would follow that failed call at once.
+    // Let the reconciler go idle before the outage starts. Otherwise its call would fail just before the failover's
+    // first call, which ignores the backoff, and the two calls would have no pause between them.
     stage.time.pass(2 * SECOND).await;
     let twin = &stage.rig.twin;
     let (stood, writes) = (twin.all(), stage.writes());

@@ -10,7 +10,8 @@ use tokio::time::{Instant, advance, pause, resume};
 /// How far time advances in one step. It is shorter than any duration that the tests measure.
 pub(crate) const STEP: Duration = Duration::from_millis(100);
 
-/// How many times the clock yields to other tasks before it checks the store. Each time, all tasks run until they wait.
+/// How many times the test clock yields to other tasks before it checks for store writes in progress. This gives those
+/// tasks time to start their writes.
 const TURNS: usize = 5;
 
 /// The clock of a test's runtime, advanced by the test.
@@ -21,7 +22,7 @@ const TURNS: usize = 5;
 pub(crate) struct FastTime(Member);
 
 impl FastTime {
-    /// The clock for the runtime of this member.
+    /// Creates a test clock that can skip ahead, and that waits for this member's store writes after each step.
     pub(crate) fn of(member: &Member) -> Self {
         Self(member.clone())
     }

@@ -47,8 +47,8 @@ const AT_ONCE: usize = 8;
 /// How long the test's invariant must hold without a break. The daemon reacts to an event within this time.
 const QUIET: Duration = Duration::from_millis(700);
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The kinds of reported problem that say what clients get, and so excuse an unhealthy answer. `site-down` and
-/// `zone-failing` do not.
+/// The test accepts a DNS answer that points to a dead address only while Portolan reports a problem of one of these
+/// kinds. `site-down` and `zone-failing` are not enough, because they do not say what clients get.
 const EXPLAINING: [&str; 2] = ["wrong-answer", "service-unserved"];
 
 /// The addresses that do not respond.
@@ -74,7 +74,8 @@ struct Run {
     /// The sites that exist, with their addresses.
     sites: BTreeMap<u8, Vec<IpAddr>>,
     drained: BTreeSet<u8>,
-    /// The sites that regularly serve each service, without its last-resort site.
+    /// The sites configured for each service, except its last resort: the site that is used only when all others are
+    /// down.
     regular: BTreeMap<&'static str, Vec<u8>>,
     story: Vec<String>,
 }
@@ -134,8 +135,8 @@ impl Run {
         run
     }
 
-    /// Creates or replaces a random site. With `is_whole`, the site has both families and takes over any line. The last
-    /// site may be a host name.
+    /// Creates or replaces a site with random settings. With `is_whole`, it has IPv4 and IPv6 addresses and is a
+    /// fallback for all ISP lines. The highest-numbered site may get a host name instead of addresses.
     async fn put_site(&mut self, site: u8, is_whole: bool) {
         let random = &mut self.random;
         let hosts = |random: &mut StdRng, least| random.random_range(least..=2);
@@ -237,7 +238,8 @@ impl Run {
                 services.fail_back(SERVICES[0], None, None).await.unwrap();
                 "returns".to_owned()
             }
-            // A CNAME cannot leave out one of its host's addresses, so all of them die together.
+            // This site is published as a CNAME, which cannot omit a single dead address of its target. So the test
+            // kills all of the site's addresses at once.
             _ if addresses == HOST_ADDRESSES => {
                 self.dead.0.lock().extend(addresses);
                 "dies".to_owned()
@@ -291,13 +293,15 @@ impl Run {
         vendors.flat_map(|vendor| SERVICES.map(|service| (service, vendor)))
     }
 
-    /// Describes the first unhealthy answer, or else the first reported problem. `None` if all is well.
+    /// Describes what is still wrong: the first DNS answer that points to a dead address, or else the first problem in
+    /// `troubles`. `None` if all is well.
     fn left(&self, troubles: &[Trouble]) -> Option<String> {
         let unhealthy = self.names().find_map(|(service, vendor)| self.unhealthy(service, vendor));
         unhealthy.or_else(|| troubles.first().map(|it| format!("left: {}", it.message)))
     }
 
-    /// Waits until `broken` has reported nothing for `QUIET`. Fails after `patience`.
+    /// Polls the check `broken`, which describes a violated expectation or returns `None`, until it has returned `None`
+    /// for the duration `QUIET`. Fails after `patience`.
     async fn settles(
         &self,
         patience: Duration,

@@ -128,7 +128,8 @@ async fn incomplete_read_of_a_zone_causes_no_changes() {
         rig.in_sync().await;
         let made = rig.twin.applied().len();
 
-        // The second of two pages fails again and again, while one record set is no longer desired.
+        // The provider lists the zone in two pages. Make every read of the second page fail, and remove one record set
+        // from the desired state.
         for _ in 0..1_000 {
             rig.twin.fail_read_after(1, fault.clone());
         }
@@ -323,7 +324,8 @@ async fn records_of_a_leader_killed_during_a_write_stay_owned() {
         work.kill().await;
         assert_eq!(rig.twin.all().len(), made);
 
-        // When the next leader starts, most of what it was about to write is no longer desired.
+        // Before the next leader starts, remove most of the killed leader's records from the desired state. The next
+        // leader must recognise them as its own and delete them.
         rig.want(&[("b A", &["192.0.2.9"])]).await;
         rig.succeed();
         let work = rig.work();

@@ -33,13 +33,14 @@ const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 /// Which rule assigns lines to sites in a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// The group decides, with Portolan's rule.
+    /// Portolan's rule: the Raft group makes one decision on which site serves each ISP line.
     Group,
     /// CocoaSyncer's rule: every live site decides by itself, and takes over the lines of all dead sites.
     Reference,
 }
 
-/// The addresses that each line's record has had since the last change of health, in order.
+/// For each ISP line's DNS record, the addresses that it has passed through since any site's health last changed, in
+/// order.
 type Passed = BTreeMap<RecordKey, Vec<String>>;
 
 /// The health of the sites.
@@ -66,7 +67,7 @@ struct Run {
     owned: Ownership,
     twin: Arc<Twin>,
     foreign: Vec<RecordSet>,
-    /// Record sets that once existed. They must not be missing again.
+    /// The record sets that have existed at the provider during this run. The test fails if one of them disappears.
     stood: BTreeSet<RecordKey>,
     passed: Passed,
     /// Which sites served each line in the last reconciliation, if it had nothing to change. Another one with the same
@@ -157,7 +158,8 @@ impl Run {
         }
     }
 
-    /// Assigns the lines to sites. Returns one assignment for each party that decides: the group, or every live site.
+    /// Assigns the ISP lines to sites. Under Portolan's rule, returns a single assignment. Under the reference rule,
+    /// each live site decides alone, so it returns one for each.
     fn decide_owners(&mut self) -> Vec<Owners> {
         match self.rule {
             Rule::Group => {
@@ -276,8 +278,8 @@ impl Run {
             if passed.last() != Some(&value.content) {
                 passed.push(value.content.clone());
             }
-            // A line may have pointed to at most two sites: the one before the last change of health, and the one
-            // after.
+            // Since the last change of any site's health, a line may have pointed to at most two sites: its old one and
+            // its new one.
             if passed.len() > 2 {
                 return Err(format!("{} has several owners: {passed:?}", set.key));
             }
@@ -286,7 +288,8 @@ impl Run {
         Ok(())
     }
 
-    /// Resets each ISP line's list of the sites that have served it to the current site, after a change of health.
+    /// Clears each ISP line's history of addresses, except for the current one. Called when a site's health changes,
+    /// because the test limits the moves per health change.
     fn forget_what_passed(&mut self) {
         for passed in self.passed.values_mut() {
             passed.drain(..passed.len().saturating_sub(1));

@@ -35,8 +35,8 @@ pub struct Answered {
     pub except: BTreeSet<DomainName>,
 }
 
-/// A sample of a zone's domain names that have failed over, with the store revision of the failover and the time at
-/// which it was noticed.
+/// Describes a failover whose effect on DNS answers is awaited: the domain names to query (a sample of those that
+/// moved), its store revision, and when it was noticed.
 struct Moved<'a> {
     sample: &'a BTreeSet<DomainName>,
     revision: Revision,
@@ -117,7 +117,8 @@ impl Steering {
         }
     }
 
-    /// Whether a reconcile round since the failover has brought the provider in sync.
+    /// Whether the record changes of the failover `moved` have reached this provider. That is the case once a later
+    /// reconciliation has left the zone in sync.
     async fn has_sent(
         &self,
         active: &ActiveCopy,
@@ -125,7 +126,8 @@ impl Steering {
     ) -> Result<bool, SteeringError> {
         let status = self.reconciler.statuses.of(active).await?;
         if status.watched {
-            // In a watched zone other changes may stay pending forever, so compare only the values of the moved names.
+            // A watch-only zone may never be fully in sync. So check only that the names that failed over have their
+            // desired values at the provider.
             let scope = Scope::Names(moved.sample.clone());
             let survey = self.reconciler.planner.survey(&active.copy, scope, Stale).await?;
             return Ok(survey.plan.changes().all(|it| {

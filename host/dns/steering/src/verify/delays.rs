@@ -20,12 +20,15 @@ use super::confirm::holds_addresses;
 use crate::connections::CopyBinding;
 use crate::planner::Survey;
 
-/// The shortest pause before a check of the name servers is `verify.grace_ms` divided by this.
+/// While measuring how long a record change takes to appear, the name servers are polled repeatedly. The shortest
+/// polling interval is the setting `verify.grace_ms` divided by this number.
 const GRACE_PARTS: u32 = 200;
-/// The pause between two checks is the elapsed time divided by this. A new delay is stored only if it differs from the
-/// stored one by more than the same fraction.
+/// Sets the precision of measured DNS propagation delays. The polling interval is the time since the record change
+/// divided by this number. A new measurement is stored only if it differs from the stored one by more than the same
+/// fraction.
 const PRECISION: u32 = 4;
-/// The longest delay that is measured. A change that takes longer counts as a wrong answer, which verification reports.
+/// The longest DNS propagation delay that is measured. If a record change takes longer to appear, verification reports
+/// a wrong answer.
 const LONGEST: Duration = Duration::from_secs(600);
 
 /// A change that a reconcile round has made, and whose propagation delay is to be measured.
@@ -40,14 +43,15 @@ struct Sample {
 /// The changes whose propagation delay is being measured, at most one for each provider.
 #[derive(Default)]
 pub(super) struct Samples {
-    /// The sample of each provider. `None` while a task is measuring it.
+    /// For each provider, the record change whose propagation delay is to be measured. `None` while a task is measuring
+    /// it.
     of_bindings: Mutex<HashMap<BindingName, Option<Sample>>>,
     added: Notify,
 }
 
 impl Samples {
-    /// Picks one of a round's changes at the `names` of services for measuring, unless a change of that provider is
-    /// already being measured.
+    /// Picks one of the record changes in `made`, to measure how long it takes to appear at the name servers. Only
+    /// changes at the service names in `names` qualify. Does nothing if a measurement for this provider is under way.
     pub(super) fn offer<'a>(
         &self,
         survey: &Survey,
@@ -55,7 +59,8 @@ impl Samples {
         names: &BTreeMap<DomainName, Expected>,
         made: impl Iterator<Item = &'a Action>,
     ) {
-        // Consider only changes of the contents, because verification does not see a changed TTL or weight.
+        // Measure only changes of a record's values, because the verification queries do not detect a changed TTL or
+        // weight.
         let contents = |set: &'a Option<RecordSet>| set.as_ref().map(|it| it.data.contents());
         let visible = made.filter(|it| {
             names.contains_key(&it.key.name)
@@ -63,7 +68,7 @@ impl Samples {
                 && it.after.is_some()
                 && contents(&it.before) != contents(&it.after)
         });
-        // Prefer the line `default`, which can be queried at every name server.
+        // Prefer to measure a change on the ISP line `default`, because every name server can be queried for that line.
         if let Some(Action { key, .. }) = visible.min_by_key(|it| !it.key.line.is_default()) {
             let sample = Sample {
                 copy: survey.copy.clone(),

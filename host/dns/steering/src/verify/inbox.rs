@@ -19,7 +19,8 @@ use crate::planner::Survey;
 #[derive(Default)]
 pub(crate) struct Inboxes {
     zones: Mutex<HashMap<ZoneCopy, Arc<Inbox>>>,
-    /// The zones that have expected answers from the reconciler, but no task yet that verifies them.
+    /// The zones that still need a verification task. The reconciler has already supplied the DNS answers to expect for
+    /// them.
     unwatched: Mutex<Vec<(ZoneCopy, Arc<Inbox>)>>,
     added: Notify,
     /// The names that get wrong answers although the provider had the right records when it was last read.
@@ -112,7 +113,8 @@ impl Inboxes {
         self.doubts.notify_one();
     }
 
-    /// Waits for names for which verification has requested a reconcile round.
+    /// Waits until verification finds wrong DNS answers and asks for a new reconciliation. Returns the affected domain
+    /// names.
     pub(crate) async fn doubted(&self) -> Vec<(ZoneCopy, DomainName)> {
         self.doubts.notified().await;
         std::mem::take(&mut self.doubted.lock())
@@ -135,8 +137,8 @@ impl Inboxes {
         inbox.updated.notify_one();
     }
 
-    /// Updates the expectations after a reconcile round that began to read `scope` at `began`, and made the changes in
-    /// `made`.
+    /// Updates the DNS answers that verification expects, after a reconciliation. `scope` is the domain names that were
+    /// read, `began` is when the read started, and `made` lists the record changes made.
     pub(crate) fn round_ended<'a>(
         &self,
         scope: &Scope,
@@ -170,8 +172,8 @@ impl Inboxes {
                 known.changed.insert(name, true);
             }
         }
-        // Verify changed names urgently, except after a new leader's first full read of the zone: the names are then
-        // only new to that leader, unless record changes are planned.
+        // Names whose expected answers have changed are normally verified first. After a new leader's first full read,
+        // however, every name looks changed. Give them priority then only if record changes were planned.
         let is_urgent = known.is_whole || !is_whole || survey.plan.changes().next().is_some();
         for (name, mut expected) in read {
             if let Some(before) = known.names.get(&name) {
@@ -190,8 +192,8 @@ impl Inboxes {
     }
 }
 
-/// For each service name in a part of a zone that was read and planned: the desired answers, and the records that the
-/// provider has after the changes in `made`.
+/// For each service name in `survey`, returns the desired DNS answers and the records that the provider should now
+/// hold. `made` lists the record changes sent since the survey read the zone.
 pub(super) fn expected<'a>(
     survey: &Survey,
     made: impl Iterator<Item = &'a Action>,

@@ -27,7 +27,7 @@ const BATCH: usize = 100;
 pub struct Verification {
     /// The zone.
     pub zone: ZoneName,
-    /// The provider at which the zone was verified.
+    /// The DNS provider whose name servers were queried to check the zone's answers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
     /// Whether verification is enabled for the provider. If not, `names` is empty.
@@ -131,7 +131,8 @@ impl ZoneVerifier {
             verification.names = self.verifier.verify(&servers, &apex, true).await.0;
             return Ok(());
         }
-        // Read several names as a whole zone: each name costs a request, and the whole zone often costs only one.
+        // For more than one name, read the whole zone from the provider: each name would cost a request, and the whole
+        // zone often costs only one.
         let scope = match names.len() {
             1 => Scope::Names(names.clone()),
             _ => Scope::Zone,

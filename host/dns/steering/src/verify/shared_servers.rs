@@ -16,8 +16,8 @@ pub(super) fn accept_any_line(servers: &mut Servers) {
 }
 
 impl ZoneVerifier {
-    /// Also accepts the answers for lines and weights that this provider does not support, if the name servers to be
-    /// queried may belong to another provider of the zone that does.
+    /// Adds to `expected` the records that this provider cannot hold because it lacks their ISP line or weights. Name
+    /// servers found through NS records may belong to another provider of the zone, which rightly serves those records.
     pub(super) async fn accept_unheld(
         &self,
         copy: &ZoneCopy,

@@ -93,7 +93,8 @@ impl ZoneWatch {
         }
     }
 
-    /// Verifies the zone copy continuously. Returns when no provider has the copy any more.
+    /// Continuously verifies the DNS answers for one zone at one provider. Returns when that provider is removed from
+    /// the zone.
     async fn run(mut self) {
         loop {
             // Box the step's future to keep an idle verification task small, because there can be thousands.
@@ -108,7 +109,8 @@ impl ZoneWatch {
         }
     }
 
-    /// Verifies one batch of names, if one is due. Returns when to continue, or `None` if the copy has no provider.
+    /// Verifies one batch of names, if one is due. Returns when to continue, or `None` if the provider has been removed
+    /// from the zone.
     async fn step(&mut self) -> Result<Option<Instant>, SteeringError> {
         let (parent, now) = (Arc::clone(&self.parent), Instant::now());
         let idle = now + self.interval;
@@ -255,8 +257,8 @@ impl ZoneWatch {
         }
         let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
-        // Use only the configured servers to tell which members answer for the zone. The servers found through NS
-        // records would list the same members again.
+        // Work out which Portolan members serve the zone from the provider's configured name servers alone. Skip the
+        // servers found through NS records, which are the same members under their public addresses.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);
         let members = named.map(|server| match server.endpoint {
             Endpoint::Member(id) => Some(id),

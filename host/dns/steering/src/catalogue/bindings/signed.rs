@@ -1,6 +1,6 @@
 //! Keeps a DNSSEC-signed zone from being served unsigned, which validating resolvers would reject. A signed zone may
-//! have no secondary servers, and may have a second provider only if it publishes another signer's DNSKEY records. This
-//! is checked when signing is enabled and when a provider is stored.
+//! have no secondary servers. It may have a second provider only if the operator has added DNSKEY records for that
+//! provider's own signing. This is checked when signing is enabled and when a provider is stored.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::{Scan, Space};
@@ -12,8 +12,8 @@ use serde_json::{Map, Value};
 
 use super::Bindings;
 
-/// Describes the name servers that would answer for a provider's zones and that are not Portolan members, if there are
-/// any.
+/// Names a DNS provider's external name servers, for use in an error message. `None` if only Portolan's own members
+/// answer its queries.
 fn others(binding: &Binding) -> Option<Message> {
     let keys = binding.settings.get("tsig").and_then(Value::as_object);
     match binding.plugin.as_str() {

@@ -43,7 +43,7 @@ pub struct Edited {
     pub changes: Vec<SetChange>,
     /// The revision of the zone afterwards.
     pub revision: Revision,
-    /// The provider that has served the zone longest.
+    /// The DNS provider to name in the response. If the zone has several, this is the one that was added first.
     pub provider: BindingName,
 }
 
@@ -100,9 +100,9 @@ impl Records {
         until_settled(|| self.edit_with(zone, edits, options, &beside, &recorder)).await
     }
 
-    /// Like [`edit`](Self::edit), but does not retry a lost race and does not check lines. The guards and writes in
-    /// `beside` join the transaction of their name. A caller that changes a name's services in `beside` must check them
-    /// for conflicts itself.
+    /// Like [`edit`](Self::edit), but does not retry after a concurrent write and does not validate ISP lines. `beside`
+    /// holds extra guards and writes for each domain name, which are committed atomically with that name's edits. If
+    /// they change services, the caller must check those for conflicts.
     pub async fn edit_with(
         &self,
         zone: &ZoneName,
@@ -264,8 +264,8 @@ impl Records {
 }
 
 impl ZoneReading {
-    /// Builds size-limited transactions for the changed names, in order, and then for the names that only have extra
-    /// writes in `beside`.
+    /// Builds size-limited store transactions for the changed domain names, in order. `beside` holds the caller's
+    /// additional writes for each name; names that appear only there come last.
     fn transactions(&self, names: &[NameChange], beside: &BTreeMap<DomainName, Txn>) -> Vec<Txn> {
         let changed: BTreeSet<&DomainName> = names.iter().map(|it| &it.write.name).collect();
         let unchanged = beside.keys().filter(|name| !changed.contains(name));
@@ -285,7 +285,8 @@ impl ZoneReading {
                     self.desired.revision(name),
                 ),
             };
-            // Count the old record sets too, because the history entry adds them to the transaction.
+            // The old record sets count towards the transaction's size limit too, because the history entry includes
+            // them.
             let old = self
                 .desired
                 .at(name)
@@ -309,8 +310,8 @@ impl ZoneReading {
         txns
     }
 
-    /// The zone-level document after the changes. Concurrent edits can make its count of record sets inexact; only
-    /// members of older releases use that count.
+    /// Returns the zone's summary document with its record set count updated for `changes`. Concurrent edits can make
+    /// the count inexact, but only older releases use it.
     fn head_after(&self, changes: &[SetChange]) -> ZoneRecords {
         let before = match self.is_whole {
             true => self.desired.iter().map(|(_, it)| it.records.len()).sum(),

@@ -94,8 +94,9 @@ async fn check_unmanaged(
     Ok(())
 }
 
-/// Returns the record types that no provider supports, and the other sets at the `changed` names that all providers
-/// refuse. Unless `calls_remote` is set, a remote provider is judged by its declared capabilities alone.
+/// Finds what all of the zone's providers would refuse. Returns the unsupported record types, and the record sets at
+/// the `changed` names that are refused for other reasons. If `calls_remote` is false, a remote provider is not asked;
+/// only its declared capabilities are checked.
 pub(in crate::catalogue) async fn refused_by_all(
     connections: &Connections,
     zone: &ZoneName,

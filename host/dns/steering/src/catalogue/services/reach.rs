@@ -9,8 +9,9 @@ use portolan_types::message;
 use super::Services;
 
 impl Services {
-    /// Returns the field of a service that only a role with access to all zones may set, if there is one. The caller
-    /// must have read `before` linearizably, so that the local read of the sites is current.
+    /// Returns a field of the service, if any, that only a role with access to all zones may set. `before` is the
+    /// stored service. The caller must have read it linearizably, which also brings the local replica up to date for
+    /// reading the sites here.
     pub async fn beyond_its_zone(
         &self,
         service: &Service,

@@ -46,7 +46,8 @@ impl Past {
         said
     }
 
-    /// Returns the plan that reverts these entries, as text. Conflicts end in `!`.
+    /// Plans a revert of the history entries in the index range `entries`. Returns one string for each planned change,
+    /// ending in `!` if it conflicts.
     fn revert(&self, entries: std::ops::Range<usize>) -> Vec<String> {
         let (recorded, all) = (self.entries[entries].concat(), self.entries.concat());
         let plan =

@@ -11,7 +11,8 @@ use portolan_dns::{
 
 use crate::connections::ProviderCalls;
 
-/// The requests to expect for each change of the suite: one read of its name, and up to three values.
+/// The estimated number of API requests for one record change in the conformance test: one to read the name, and one to
+/// write each of up to three values.
 const REQUESTS_PER_CHANGE: usize = 4;
 
 /// Waits for the vendor's request quota before each write of the conformance suite, and counts the provider calls.

@@ -41,7 +41,8 @@ struct Leader {
 }
 
 impl Leader {
-    /// Makes a call, and returns when its last request was sent.
+    /// Simulates one provider call that sends `requests` HTTP requests. Returns the time at which the last one was
+    /// sent.
     async fn call(&self, priority: Priority, expected: u32, requests: u32) -> Instant {
         let account = self.queue.pacer.admit(priority, expected).await;
         self.queue.turn_for(priority).await.unwrap();
@@ -55,7 +56,8 @@ impl Leader {
         sent
     }
 
-    /// Reads a zone and writes so many changes. Returns when the last request was sent.
+    /// Simulates reading a zone and then writing `changes` record changes. Returns the time at which the last request
+    /// was sent.
     async fn round(&self, priority: Priority, changes: u32) -> Instant {
         let _slot = self.queue.enter(Revision::ZERO, priority).await.unwrap();
         let read = self.call(priority, 1, self.vendor.per_read).await;
@@ -74,7 +76,8 @@ impl Leader {
         sent
     }
 
-    /// Simulates the work of one leader for `term`. Returns the delay of each failover.
+    /// Simulates a leader's provider calls for the duration `term`. Returns how long each failover took to send its
+    /// last request.
     async fn lead(
         self: Rc<Self>,
         term: Duration,
@@ -91,8 +94,8 @@ impl Leader {
                 }
             });
         }
-        // Meanwhile, also simulate operators who preview the changes of all zones and import 200 records into each of
-        // eight zones.
+        // In parallel with the periodic zone reads, simulate operators who preview the changes of all zones and import
+        // 200 records into each of eight zones.
         for (priority, changes, rounds) in [(Plan, 0, ZONES), (Change, 50, 32)] {
             for _ in 0..rounds {
                 let leader = Rc::clone(&self);
@@ -199,8 +202,8 @@ macro_rules! vendors {
     )*};
 }
 
-// Each vendor has its requests per read, and the read interval in seconds. Vendors with per-second quotas get a long
-// interval, which keeps the test short; each leader's first reads still run at the maximum rate.
+// Each row is `vendor: requests per zone read, seconds between reads`. Vendors with per-second quotas get a long
+// interval, so that there are fewer reads to simulate. Each leader's first reads still run at the maximum rate.
 vendors! {
     hetzner: 1, 10;
     digitalocean: 1, 10;

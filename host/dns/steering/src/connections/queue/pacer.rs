@@ -13,8 +13,8 @@ use tokio::time::sleep;
 /// How often a waiting call checks the quota again. Room can appear early, when reserved requests are not sent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most requests that are reserved in the quota for one write. A provider that accepts more changes than this per
-/// write is assumed to send them in a single request.
+/// The most API requests that one write reserves in the vendor's quota. If a provider's batch size is larger than this,
+/// it is assumed to have a bulk API that needs only one request per batch.
 const MOST_EXPECTED: u32 = 100;
 
 /// Keeps the routine calls to one provider within their share of the vendor's quota.
@@ -23,7 +23,8 @@ pub struct Pacer {
     /// Counts the requests sent against the vendor's quotas. Like the vendor's own count, it is not reset when the
     /// provider's configuration or plugin changes.
     pub quotas: Arc<Quotas>,
-    /// One lock for each routine priority, held by the call at the head of that priority's queue.
+    /// One lock for each priority below failover. Calls of the same priority queue on it, so that only one of them at a
+    /// time waits for the quota.
     first: [Mutex<()>; 3],
     next: Mutex<()>,
 }
@@ -43,8 +44,8 @@ impl Pacer {
         self.admit_after(priority, requests, async {}).await
     }
 
-    /// Waits until a call of about this many requests may begin. Once the call is at the head of its queue, it also
-    /// awaits `consent`.
+    /// Waits until the vendor's quota allows a call of about `requests` requests. When the call is next in its queue,
+    /// it also awaits the future `consent`, such as the leader's permission.
     pub async fn admit_after(
         &self,
         priority: Priority,

@@ -20,7 +20,7 @@ struct Outside {
     latency: u64,
     has_room: bool,
     zero: Instant,
-    /// When each probe of the first target began.
+    /// The start time of each probe of `TARGETS[0]`, in milliseconds since the test began.
     begun: Mutex<Vec<u64>>,
 }
 
@@ -128,7 +128,8 @@ async fn probes_do_not_overlap_at_a_target_that_is_always_slow_or_without_room()
     );
 }
 
-/// A target that answers at once for five seconds. After that, each probe takes as long as the closure says.
+/// A fake server that answers instantly during the first five seconds of the test. After that, the function `F` gives
+/// the response time of each probe.
 struct Slowing<F>(Instant, F);
 
 impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
@@ -147,8 +148,8 @@ impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
     }
 }
 
-/// The longest silence, in seconds, that is reported within `minutes`. [`u32::MAX`] means longer than any name
-/// tolerates.
+/// Probes a slow fake server for `minutes`, and returns the longest time without an answer that the probe loop reports,
+/// in seconds. [`u32::MAX`] means longer than any service tolerates.
 async fn longest_silence(minutes: u64, takes_ms: impl Fn() -> u64 + Sync) -> Option<u32> {
     let (snapshot, observations, end) =
         (snapshot(), OwnObservations::default(), CancellationToken::new());

@@ -20,8 +20,8 @@ use crate::reconciler::zone_memory::ZoneMemory;
 const LOGGED: usize = 50;
 
 impl Round<'_> {
-    /// Counts, logs and remembers the results of a batch of changes. `again` has the names at which no change was made
-    /// and that must be read again.
+    /// Counts, logs and remembers the results of a batch of record changes. `again` lists the domain names that must be
+    /// planned again because a concurrent write outdated their plan.
     pub(super) fn record_results(
         &self,
         survey: &Survey,

@@ -56,8 +56,8 @@ pub(super) struct ChangedPart {
 }
 
 impl ChangedPart {
-    /// Whether storing these results can wait until the next part of the zone is changed: all changes succeeded, and
-    /// the provider is the embedded DNS server.
+    /// Whether the next batch of names may be sent before this batch's results are stored. That is allowed only if all
+    /// changes succeeded and the provider is the embedded DNS server.
     pub(super) fn can_wait(&self) -> bool {
         !self.survey.provider.is_remote()
             && self.moved.is_empty()
@@ -72,7 +72,8 @@ impl Round<'_> {
         survey.caps.settle.max(backoff(&self.reconciler.options, 1))
     }
 
-    /// Reads and plans a part of a zone in a separate task, which starts at once.
+    /// Spawns a task that reads the records at the domain names in `scope` from the provider, and plans the changes
+    /// that they need. The task starts before the returned future is polled.
     pub(super) fn survey_part(&self, scope: Scope) -> impl Future<Output = SurveyedPart> + use<> {
         let (planner, copy) = (Arc::clone(&self.reconciler.planner), self.copy.clone());
         let (began, part) = (Instant::now(), scope.clone());
@@ -210,8 +211,8 @@ impl Round<'_> {
         let made = made.map(|(action, _)| action);
         inboxes.round_ended(scope, began, &survey, made.clone());
         match is_whole {
-            // Do not watch for unrequested changes of other record sets if nothing was sent, or if the provider is the
-            // embedded DNS server, which has no other writer.
+            // Portolan compares the zone before and after a write to detect side effects on other record sets. Skip
+            // that if nothing was sent, or for the embedded DNS server, which has no other writer.
             true if asked.is_empty() || !survey.provider.is_remote() => {}
             true => {
                 let before = std::mem::take(&mut survey.observed);
@@ -232,8 +233,8 @@ impl Round<'_> {
         let contested = memory.contested.troubles(scope, Instant::now());
         let troubles =
             troubles::of(&survey.plan, [waiting, contested].concat(), &sent.results, memory);
-        // With several providers, require a full read before reporting "in sync": a failover does not show that a
-        // provider which has just joined has the rest of the zone.
+        // With several providers, report "in sync" only after the whole zone has been read. A failover reads only a few
+        // names, and a newly added provider may still lack the rest.
         let is_known = memory.has_full_read() || !survey.is_mirrored;
         let status = &mut memory.status;
         status.name_troubles(scope, troubles.into_iter().chain(unmanaged));

@@ -18,12 +18,14 @@ use crate::reconciler::zone_memory::ZoneMemory;
 
 /// How many parts of a zone are read at the same time.
 const READ_AT_ONCE: usize = 3;
-/// How many parts of a zone a failover may change before it stores their results.
+/// A failover changes a zone in batches of domain names. This is how many batches it may send before it saves their
+/// results in the store.
 const CHANGED_AHEAD: usize = 32;
 
 type Changed = (Scope, Result<Box<ChangedPart>, SteeringError>);
 
-/// The parts of a zone in one reconcile round: those not yet read, those being read, and those already changed.
+/// Reconciles a zone in batches of domain names. Holds the batches that are unread, those being read, and those whose
+/// changes have been sent.
 pub(super) struct Pipeline<'a> {
     round: &'a Round<'a>,
     unread: IntoIter<Scope>,
@@ -41,7 +43,8 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Reads and changes parts of the zone, and returns the next part whose results must be stored.
+    /// Sends the record changes for the next batch of domain names; a failover may send several batches. Returns the
+    /// oldest batch whose results the caller has yet to store.
     pub(super) async fn next(&mut self, memory: &mut ZoneMemory) -> Option<Changed> {
         let is_failover = self.round.ticket.priority == Priority::Failover;
         let mut goes_on = self.changed.is_empty();
@@ -58,8 +61,8 @@ impl<'a> Pipeline<'a> {
     async fn next_read(&mut self) -> Option<SurveyedPart> {
         let more = self.unread.by_ref().take(READ_AT_ONCE - self.reading.len());
         self.reading.extend(more.map(|scope| self.round.survey_part(scope).boxed()));
-        // Tokio keeps the last spawned task in this thread's LIFO slot, where it would take turns with the round.
-        // Spawning an empty task fills that slot, so other threads can run the reads.
+        // Tokio puts the last spawned task in this thread's LIFO slot, from which other threads cannot steal it. Spawn
+        // an empty task to push the last read out of that slot, so that it can run in parallel.
         tokio::spawn(async {});
         Some(self.reading.pop_front()?.await)
     }

@@ -23,9 +23,9 @@ pub(super) struct SentChanges {
 }
 
 impl Round<'_> {
-    /// Stores the records' provider attributes, before any record is deleted, and the effective TTLs. Returns the names
-    /// whose TTL write lost a race with the reconciliation of another provider. Those names must be reconciled again,
-    /// but their current changes go ahead.
+    /// Saves the records' provider-specific attributes and effective TTLs in the Raft store. Call it before deleting
+    /// any record. Returns the names whose TTLs were not saved because the reconciliation of another provider wrote
+    /// them concurrently. Their changes go ahead, but they must be reconciled again.
     pub(super) async fn write_learnt(
         &self,
         survey: &Survey,
@@ -157,8 +157,8 @@ impl Round<'_> {
             let changes: Vec<Change> = batch.iter().map(|it| it.to_change()).collect();
             match survey.provider.apply(&self.copy.zone, &changes).await {
                 Ok(results) => sent.results.extend(batch.into_iter().cloned().zip(results)),
-                // The whole call failed, so its changes were not made or their outcome is unknown. They stay recorded
-                // as pending until the zone is reconciled again.
+                // The provider call failed as a whole, so its record changes may or may not have been made. The store
+                // keeps them marked as pending until the next reconciliation.
                 Err(error) => sent.stopped = Some(survey.provider.failed("apply", error)),
             }
         }

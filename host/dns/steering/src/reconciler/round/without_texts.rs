@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Action, Attributes, Omission, Outcome, ProviderError, RecordKey};
 
-/// Removes from `results` the rejected changes that are worth retrying without comments or tags, and returns them in
-/// the form to send. They include a delete that was rejected together with its replacement.
+/// Removes from `results` the rejected changes that are worth retrying without comments or tags, and returns them ready
+/// to send. If such a change replaces another record set whose deletion was rejected too, the deletion is retried with
+/// it.
 pub(super) fn take(
     results: &mut Vec<(Action, Result<Outcome, ProviderError>)>,
     omission: Omission,

@@ -9,8 +9,8 @@ use portolan_quota::Priority;
 use portolan_steering_store::{DetectedAddresses, SteeringError, SteeringSnapshot, keys};
 use portolan_types::Revision;
 
-/// A new leader first reconciles the services whose lines have moved within this time. Under a quota, the failover of
-/// hundreds of zones can take that long.
+/// A new leader first reconciles the services that failed over within this time, because their DNS changes may be
+/// unfinished. Under an API quota, updating hundreds of zones can take this long.
 const RECENT_MS: u64 = 3_600_000;
 
 /// Classifies store changes as failovers or routine changes. It keeps the sites and line owners as of the last change
@@ -58,10 +58,11 @@ impl FailoverDetector {
             let now = |family| after.document.of(line, family);
             families.iter().any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
         });
-        // A service that follows a cluster can move because its masters failed over, which no health check here shows.
+        // If a service follows a database cluster, treat its move as a failover even when all sites are healthy. Its
+        // masters may have failed over, which the site health checks do not show.
         let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
-        // If the snapshot already included this change when it was loaded, it is unknown which sites served the lines
-        // before, so assume that a line moved.
+        // If the detector's snapshot was loaded after this event, it no longer shows which sites served the lines
+        // before the event. Assume then that a line moved.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,

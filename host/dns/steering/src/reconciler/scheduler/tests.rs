@@ -25,7 +25,8 @@ use crate::planner::NoClusters;
 use crate::steering::{Ports, Steering};
 use crate::tests::fixtures::{Rig, eventually, idle_verifier};
 
-/// The vendor's quota, in requests per day. Regular reads may use 10 at once, and all routine work 20.
+/// The vendor's quota, in requests per day. Periodic zone reads may send a burst of 10 requests, and all non-failover
+/// calls together a burst of 20.
 const QUOTA: usize = 200;
 const HOME: &str = "192.0.2.1";
 const STANDBY: &str = "192.0.2.2";
@@ -113,7 +114,8 @@ impl DnsProvider for Metered {
     }
 }
 
-/// A test setup with forty zones. The zone that is read last has a service at two sites.
+/// A test setup with forty zones. Only the last one in reading order has a service at two sites, so its failover
+/// competes with the reads of all others.
 struct Stage {
     rig: Rig,
     vendor: Metered,

@@ -82,7 +82,8 @@ impl Vendor {
     }
 }
 
-/// Name servers with which each binding is verified at its own vendor's server, named by its setting `server`.
+/// Fake name servers for two test vendors. A provider's setting `server` selects the vendor whose server answers its
+/// verification queries.
 pub(super) struct OwnServers(pub(super) [Vendor; 2]);
 
 impl OwnServers {

@@ -17,10 +17,10 @@ const STEPS: usize = 40;
 const LINES: [&str; 5] = ["default", "CT", "CT-gd", "CMCC", "country-JP"];
 const HOUR_MS: u64 = 3_600_000;
 const MARGIN_MS: u32 = 10;
-/// The time window in which a fail-back is allowed: a third of the day.
+/// The daily time window in which the simulated ISP lines may move back to a recovered site.
 const WINDOW: &str = "22:00-06:00 UTC";
 
-/// How the clients of each line reach each site.
+/// The simulated reachability and latency of each site for the clients of each ISP line.
 #[derive(Default)]
 struct Network {
     /// The health of each site as seen from each line. A pair that is missing counts as up.
