@@ -185,9 +185,9 @@ impl Search<'_> {
         true
     }
 
-    /// Whether a name server has an address in this zone, or lies outside of it. Answers leave out the NS records of
-    /// other name servers, because resolvers prefer the zone's NS records to the parent's, and some give up on a server
-    /// without an address. If no NS record is left, resolvers keep using the parent's.
+    /// Whether the name server in an NS record is outside this zone or has an address in it. If neither, its NS record
+    /// is left out of answers, because some resolvers give up on a server without an address. If that leaves no NS
+    /// record, resolvers keep using the parent zone's.
     fn can_be_found(&self, server: &RData) -> bool {
         let RData::NS(host) = server else { return true };
         let host = LowerName::new(&host.0);

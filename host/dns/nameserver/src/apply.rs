@@ -25,10 +25,11 @@ pub(crate) struct StoredSet {
     pub(crate) modified: Option<Revision>,
 }
 
-/// The DNS record sets that a store transaction changes, and those that could conflict with them.
+/// DNS record sets by key: the sets that a transaction changes, and the existing sets that the changes are checked
+/// against for conflicts.
 pub(crate) type Sets = BTreeMap<RecordKey, StoredSet>;
 
-/// An opaque ID for one version of a record set, made from the store revision that wrote it.
+/// Returns the handle of a record set: an opaque version ID, made from the store revision that last wrote the set.
 pub(crate) fn handle(modified: Revision) -> String {
     modified.to_string()
 }
@@ -173,8 +174,8 @@ fn check_values(set: &RecordSet) -> Result<(), Message> {
     }
 }
 
-/// The set's records, for measuring their size in a message. Their owner name is the root, because compression reduces
-/// every owner name but the first to almost nothing.
+/// Converts a record set to DNS records, only to measure their encoded size. They get the one-byte root name as their
+/// owner, which approximates the short compressed names of a real response.
 fn records(set: &RecordSet) -> Result<Vec<Record>, Message> {
     let record = |content: &str| {
         let data = wire::rdata(&set.key.rtype, content).map_err(Message::verbatim)?;

@@ -105,7 +105,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// The apex of a zone that is served, by the key of the zone's own document.
+    /// Returns the apex data of the zone whose settings are stored at `key`. `None` if `key` is not such a key, or the
+    /// zone is not served.
     pub(crate) fn apex_at(&self, key: &Key) -> Option<Arc<Apex>> {
         let name = wire::name(documents::zone_of(key)?.as_str()).ok()?;
         self.zones.get(&LowerName::from(name))?.apex.clone()

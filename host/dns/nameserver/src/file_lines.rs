@@ -40,8 +40,8 @@ impl FileLines {
         lines
     }
 
-    /// The codes of the ISP lines in the network lists of all members that answer and in the imported table, with all
-    /// their parent lines.
+    /// Collects the codes of all known ISP lines, with their parent lines. They come from each reachable member's
+    /// network list files, and from the imported network table.
     pub(crate) async fn all(&self, member: &Member) -> BTreeSet<LineCode> {
         let others = member.addresses().into_keys();
         let asked = others.filter(|id| *id != member.id()).map(|id| async move {

@@ -53,8 +53,8 @@ pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses a file that assigns client networks to ISP lines. `None` if it has an error; otherwise whether a sample
-/// client of each line is located on that line.
+/// Fuzz target: parses a file that maps client networks to ISP lines. Returns `None` if the file is invalid. Otherwise
+/// picks one address of each line, and returns whether looking it up gives that line.
 pub fn lines(text: &str) -> Option<bool> {
     let list = LineList::parse(text, None);
     let lines = Lines::new(&list.entries);

@@ -110,8 +110,8 @@ impl Lines {
         self.files.table.lines().chain(self.imported.lines())
     }
 
-    /// A sample client address for each ISP line, including `default`. Each address maps to its line whichever resolver
-    /// the query comes through.
+    /// Picks one example client address for each ISP line, including `default`. Looking up the address gives that line,
+    /// no matter which resolver forwards the query.
     pub(crate) fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         let files = &self.files.table;
         let mut clients = self.imported.clients(|client| files.locate(client).0.is_none());

@@ -201,7 +201,7 @@ fn portions(mut changes: &[Change]) -> impl Iterator<Item = &[Change]> {
 fn write(zone: &ZoneName, before: &Sets, after: &Sets) -> Txn {
     let mut txn = Txn::new();
     for (key, current) in after {
-        // Record sets without a revision are new in this transaction.
+        // Store only the record sets that this transaction has created or changed. Those have no store revision yet.
         if current.modified.is_none() {
             let document = SetDocument::new(&current.data);
             txn = txn.put(Space::Steering, set_key(zone, key), encode(&document));
@@ -305,8 +305,8 @@ impl DnsProvider for Local {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        // Create the zone only when all of it is read. Reads of single names are frequent, and always follow a read of
-        // the whole zone.
+        // Create a missing zone only when the whole zone is read. Reads of a single name skip this for speed: the whole
+        // zone has always been read before them.
         if name.is_none() {
             self.ensure(zone).await?;
         }

@@ -164,7 +164,7 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    /// The values that a client may get, as records of `owner`.
+    /// Converts all values of this record set to DNS records with the name `owner`.
     pub(crate) fn all(&self, owner: &Name) -> Vec<Record> {
         let mut records: Vec<Record> = Vec::with_capacity(self.values.len());
         let is_weighted = self.is_weighted();

@@ -71,7 +71,7 @@ pub(crate) async fn run(
             notify_secondary(shared, of_family.unwrap_or(&listen[0]).ip(), *it, worker.part(it))
         });
         let all = join_all(all);
-        // Drop the status handle of the overall task, because each secondary's task reports its own status.
+        // Stop reporting a health status for this parent task. The task for each secondary name server reports its own.
         drop(worker);
         tokio::select! {
             () = term.cancelled() => {}

@@ -66,7 +66,7 @@ pub(crate) struct Reply {
     message: Message,
     /// The size limit of the response, in bytes.
     longest: u16,
-    /// The signer for the response, while it has not been signed yet.
+    /// The DNSSEC signer that still has to sign this response. `None` if no signing is pending.
     unsigned: Option<Unsigned>,
     /// Whether a cookie proves the client's address.
     pub(crate) is_proven: bool,

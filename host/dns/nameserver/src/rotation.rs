@@ -42,7 +42,8 @@ pub(crate) struct Rotation {
     count: usize,
     /// The encoded length of each address record.
     length: usize,
-    /// The encoded length of the RRSIG after the addresses. The signature is valid for any order.
+    /// The number of bytes that follow the address records in the response, which is their RRSIG. Reordering the
+    /// addresses does not invalidate it.
     after: usize,
     turn: AtomicUsize,
 }

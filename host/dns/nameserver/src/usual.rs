@@ -15,7 +15,8 @@ const SUBNET: [u8; 2] = [0, 8];
 const COOKIE: [u8; 2] = cookie::COOKIE.to_be_bytes();
 const CLASS_IN: [u8; 2] = [0, 1];
 const TRANSFERS: [[u8; 2]; 2] = [[0, 251], [0, 252]];
-/// The bits QR and OPCODE, and the bit RD, in a header's third byte.
+/// The mask for QR and OPCODE in the third byte of a DNS header. If any of these bits is set, the message is not a
+/// standard query.
 const NOT_A_QUERY: u8 = 0xf8;
 const RECURSION_DESIRED: u8 = 0x01;
 /// The bit CD in a header's fourth byte. A response repeats it (RFC 4035 §3.1.6).

@@ -191,7 +191,7 @@ impl World {
         read_dig(&self.dig(&arguments))
     }
 
-    /// The output of dnspython for each question.
+    /// Sends each of `questions` to the name server under test with dnspython, and returns the parsed results.
     fn by_dnspython<T: for<'a> Deserialize<'a>>(&self, questions: &[Question]) -> Vec<T> {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dnspython/ask.py");
         let mut python = Command::new(&self.python)

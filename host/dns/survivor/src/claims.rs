@@ -14,7 +14,8 @@ use crate::value::ClaimSummary;
 /// quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnClaim {
-    /// This member's heartbeat TXT record shows that it wants to serve the DNS line.
+    /// The group has no quorum, and this member has asked to take over the DNS line by saying so in its heartbeat TXT
+    /// record. It has not won the line yet.
     Wanting {
         /// The time from which every read of the zone shows that this member wants to serve the DNS line. `None` while
         /// the TXT record that says so may not have reached the zone.
@@ -136,8 +137,9 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// Whether the site that a DNS line's record points to allows this member to take the line over. It does if it is
-    /// the line's regular site or this member's site, is dead, or has given the line up.
+    /// Whether the site that a DNS line's record points to is out of the way of a takeover, because it is dead or has
+    /// released the line. Also true if the record points to this member's site or the line's regular site, since this
+    /// check is only about third sites.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -209,9 +211,9 @@ impl Survivor {
             .any(|(site, claim)| claim == Claim::Hold || self.precedence(at, site) < mine)
     }
 
-    /// Whether another site wants or has taken the DNS line, or might. A site whose heartbeat has not changed since
-    /// this member began to watch might, because an old heartbeat could have overwritten a newer one that asks for the
-    /// line.
+    /// Whether another site may be competing for this DNS line. True if a live site has requested or taken the line.
+    /// Also true if an eligible site is not yet known to be alive or dead, because its visible heartbeat may be
+    /// outdated.
     fn is_contested(&self, at: usize) -> bool {
         let rule = &self.plan.lines[at];
         let mut able = self.others().filter(|site| rule.rank(site).is_some());
@@ -225,7 +227,8 @@ impl Survivor {
         self.rivals(at).filter(move |_| !blind)
     }
 
-    /// The other live sites that want or have taken a DNS line, each with which of the two it is.
+    /// Lists the other live sites that compete for a DNS line. Each comes with its claim, which says whether it has
+    /// only requested the line or already holds it.
     pub(super) fn rivals(&self, at: usize) -> impl Iterator<Item = (&SiteName, Claim)> {
         let living = self.others().filter(|site| self.presence(site).is_live());
         living.filter_map(move |site| Some((site, self.claim_of(site, at)?)))
@@ -273,7 +276,8 @@ impl Survivor {
         })
     }
 
-    /// Records the time from which reads of the zone show this member's pending requests to serve lines.
+    /// For each DNS line that this member has asked to take over, notes when other sites can see the request: the time
+    /// it was written to the zone, plus the provider's read delay.
     pub(super) fn claims_stand(&mut self) {
         let settle = self.plan.timing.settle;
         let mut first = None;
@@ -289,8 +293,8 @@ impl Survivor {
         }
     }
 
-    /// Marks this member's pending requests to serve lines as not yet published in the zone, because other sites may
-    /// never have seen them.
+    /// Resets this member's requests to take over DNS lines to "not yet visible to other sites". Called when the
+    /// heartbeat record that carried them was displaced from the zone.
     pub(super) fn claims_are_hidden(&mut self) {
         for claim in self.claims.values_mut() {
             if let OwnClaim::Wanting { shown_ms } = claim {
@@ -299,8 +303,8 @@ impl Survivor {
         }
     }
 
-    /// Gives up all DNS lines that it serves without a quorum if this member's lease has expired, because it has not
-    /// renewed its heartbeat or read the zone in time.
+    /// If this member's lease has expired, drops all DNS lines that the member has requested or taken over. The lease
+    /// expires when the member fails to renew its heartbeat or to read the zone in time.
     pub(super) fn lapse(&mut self, now_ms: u64) {
         let counts = |claim: &OwnClaim| !matches!(claim, OwnClaim::Wanting { .. });
         let since = self.own_value.acknowledged_ms().is_some();
@@ -318,7 +322,8 @@ impl Survivor {
         }
     }
 
-    /// Releases the DNS lines that this member is giving up, once none of its writes to the zone can still take effect.
+    /// Completes the release of DNS lines: removes this member's claims on the lines that it is giving up, so that
+    /// other sites can take them. Waits until none of its record changes is still in flight.
     pub(super) fn let_go(&mut self, now_ms: u64) {
         if self.quorum.stands() {
             self.give_all_up();
@@ -362,8 +367,8 @@ impl Survivor {
         }
     }
 
-    /// The time from which a missing heartbeat counts towards declaring another site dead. Without a quorum, that is
-    /// the configured delay after the quorum was lost.
+    /// The earliest time from which another site's silence counts towards declaring it dead. It is 0 while there is a
+    /// quorum, and otherwise the time of the quorum's loss plus the configured delay.
     fn acts_from_ms(&self) -> u64 {
         match self.quorum.stands() {
             true => 0,

@@ -13,11 +13,13 @@ pub(crate) enum Flaw {
     /// A deliberate mistake: a member takes DNS lines from a site whose heartbeat TXT record is stale, even if this
     /// member's checks find its service up.
     TrustsValuesAlone,
-    /// Judges the age of a heartbeat TXT record by the time that is written in it.
+    /// A deliberate bug that the simulation must catch: a member trusts the timestamp in another site's heartbeat
+    /// instead of its own clock.
     TrustsClocks,
     /// Accepts heartbeat TXT records that are not signed.
     IgnoresSignatures,
-    /// Takes any heartbeat TXT record other than the last one as a sign of life, even a replayed one.
+    /// A deliberate bug that the simulation must catch: a member treats any change of another site's heartbeat as proof
+    /// of life, even the replay of an old heartbeat.
     TakesReplaysForChanges,
     /// A deliberate mistake: a member takes a DNS line over although another site has asked for it too.
     IgnoresClaims,

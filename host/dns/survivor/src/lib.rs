@@ -1,5 +1,5 @@
-//! Survivor mode: how the sites of a zone share its lines while the group has no quorum. The zone itself is
-//! the only channel between them.
+//! Survivor mode: DNS failover while the Raft group has no quorum. The sites agree on which of them serves each ISP
+//! line, and communicate only through TXT records in the DNS zone.
 //!
 //! A group of two members has no quorum if either is lost. So each site without a quorum keeps renewing a signed TXT
 //! record in the zone, its heartbeat *value*, and reads those of the others. A line's regular site is its *home*, and
@@ -65,14 +65,13 @@
 //! the line. The site whose claim arrived last must see both claims in that read. So it does not take the line, unless
 //! it considers the other site dead.
 //!
-//! *A site is never declared dead while it still acts.* Site X declares site Y dead after it has seen Y's heartbeat
-//! unchanged for 3 heartbeat intervals of its own clock, up to the request of its last read. That is at least 5/2
-//! intervals of true time. Y acts only during its lease: 2 intervals minus 2 `flight` (the longest time in which a call
-//! takes effect) and one `settle` (the longest delay of reads). The lease counts from the *request* for Y's last write
-//! that is known to be in the zone, and is at most 5/2 intervals minus 5/2 `flight` of true time. A renewal within the
-//! lease takes effect at most two `flight` after its request, and is readable one `settle` later, so X would have seen
-//! it. Y changes no address record in the last `flight` of its lease, so those changes have taken effect too. This is
-//! why X waits three intervals, and the lease is less than two.
+//! *A site is never declared dead while it still acts.* In short, a site's lease ends before others stop waiting for
+//! its heartbeat. Site X declares site Y dead once its reads have shown Y's heartbeat unchanged for 3 intervals. Even
+//! on a fast clock, that is at least 2.5 intervals of true time. Y acts only during its lease, which starts when Y
+//! *requests* a heartbeat write that is later confirmed. The lease lasts 2 intervals, minus 2 `flight` and 1 `settle`.
+//! Even on a slow clock, that is at most 2.5 intervals minus 2.5 `flight` of true time. A renewal within the lease is
+//! readable at most 2 `flight` plus 1 `settle` after its request, so X would have seen it. Y changes no address record
+//! in the last `flight` of its lease, so all of its changes have taken effect by then too.
 //!
 //! *If a provider call takes effect later than assumed (a), or a read is staler than assumed (b)*, two sites may both
 //! believe for a while that a line is theirs. Each reads the other's heartbeat within half an interval, and the one

@@ -21,8 +21,8 @@ use crate::sightings::{Sightings, latest};
 #[derive(Debug)]
 pub struct Survivor {
     pub(super) plan: Arc<ProtocolPlan>,
-    /// A newer configuration of sites and DNS lines from the group. It replaces `plan` as soon as there is a quorum and
-    /// this member has no takeover of its own, whether requested or completed.
+    /// A new configuration of sites and DNS lines that is waiting to replace `plan`. It is applied once there is a
+    /// quorum and this member neither requests nor holds any line.
     pub(super) next_plan: Option<Arc<ProtocolPlan>>,
     /// A fingerprint of the configured lines. Heartbeats carry it, so that a site notices when another numbers the
     /// lines differently.
@@ -49,22 +49,22 @@ pub struct Survivor {
     pub(super) read_ms: Option<u64>,
     pub(super) read_soon_ms: Option<u64>,
     pub(super) pointing: Option<(Call, BTreeMap<LineKey, SiteName>)>,
-    /// The time after which this member's last change of address records can no longer take effect. `point_shown_ms` is
-    /// when reads show its result.
+    /// Until this time, this member's last request to change address records may still be in flight at the DNS
+    /// provider.
     pub(super) point_quiet_ms: u64,
     pub(super) point_shown_ms: u64,
-    /// The time from which reads of the zone show this member's heartbeat with the flag `group`, which says that it has
-    /// a quorum.
+    /// When other sites can first read this member's announcement that it has a quorum (the heartbeat flag `group`). A
+    /// site that sees the flag stops its takeovers.
     pub(super) group_shown_ms: Option<u64>,
-    /// When each of this member's heartbeat TXT records was first known to be in the zone, with its sequence number.
-    /// Cleared after a gap in reading the zone.
+    /// This member's recent heartbeats, as pairs of the time when the write was confirmed and the sequence number.
+    /// Cleared when this member's regular reading of the zone is interrupted.
     pub(super) shown: VecDeque<(u64, u64)>,
     /// The earliest time for the next attempt to remove this member's heartbeat TXT record.
     pub(super) withdraw_ms: u64,
     /// When a heartbeat TXT record from another writer under this site's name was last seen.
     pub(super) twin_ms: Option<u64>,
-    /// The DNS lines whose records this member tried to point to its site with an unknown result, each with the site
-    /// that it pointed to before.
+    /// The DNS lines that this member tried to take over without learning whether the record change succeeded. The
+    /// value is the site that the record pointed to before the attempt.
     pub(super) unsure: BTreeMap<LineKey, SiteName>,
     /// Whether all voters are back and failover without a quorum has nothing left to clean up, so the zone need not be
     /// read.
@@ -164,9 +164,9 @@ impl Survivor {
         self.next_plan = Some(plan);
     }
 
-    /// Takes one input and returns what to do now. Must be called with [`Input::Tick`] at least twice per `flight`, the
-    /// longest time in which a provider call takes effect. `now_ms` is this member's own monotonic clock, preferably
-    /// one that runs on while the machine sleeps (`CLOCK_BOOTTIME`).
+    /// Processes one input and returns the actions for the caller to carry out. Call it with [`Input::Tick`] at least
+    /// twice per `flight`, which is the configured maximum latency of a call to the DNS provider. `now_ms` is a
+    /// monotonic clock, preferably one that includes suspended time (`CLOCK_BOOTTIME`).
     pub fn step(&mut self, now_ms: u64, input: Input) -> Vec<Order> {
         // Check for an expired lease before processing the input, so that a late answer from the provider does not let
         // this member keep lines that it has already lost.
@@ -186,8 +186,8 @@ impl Survivor {
         orders
     }
 
-    /// Whether this member has the exclusive right to serve a DNS line now: it has won the line, and no other site can
-    /// have considered it dead since.
+    /// Whether this member has the exclusive right to serve a DNS line now: it has won the line, and its lease has not
+    /// expired.
     pub fn holds(&self, line: &LineKey, now_ms: u64) -> bool {
         let at = self.plan.position(line);
         at.is_some_and(|at| self.counts_on(at, now_ms))
@@ -207,16 +207,16 @@ impl Survivor {
         self.quorum.stands() && !claimed && is_done && !self.has_unmerged_moves(now_ms)
     }
 
-    /// Whether the group should wait for this member to report the lines that it moved without a quorum, so that it
-    /// does not mistake a moved record for drift. The wait is limited, because serving the lines matters more than
-    /// their history.
+    /// Whether this member moved DNS lines during a loss of quorum and has yet to report that to the leader. The leader
+    /// waits for the report, or it would mistake the changed records for outside edits. Turns false after a time limit,
+    /// so that failover is not blocked.
     fn has_unmerged_moves(&self, now_ms: u64) -> bool {
         let moved = self.actions.iter().any(SurvivorAction::is_move) || !self.unsure.is_empty();
         moved && now_ms < self.quorum_ms + self.plan.timing.patience()
     }
 
-    /// Whether the leader may write this DNS line's records; it asks right before each write. True if there has been a
-    /// quorum for a while, and no site that is cut off from the group wants or has taken the line.
+    /// Whether the leader may change this DNS line's records now. The leader calls this before each write. True if the
+    /// quorum has lasted a while, and no site's heartbeat TXT record claims the line.
     pub fn group_may_move(&self, line: &LineKey, now_ms: u64) -> bool {
         if !self.quorum.stands() {
             return false;
@@ -297,8 +297,8 @@ impl Survivor {
         self.take_own_value(asked_ms, now_ms, &zone);
         self.sightings.interrupt_after_gap(2 * times.interval, now_ms);
         if self.quorum == Quorum::Lost && !self.writes_arrive(now_ms) {
-            // Restart the timers that declare other sites dead. While this member's own writes fail, the provider may
-            // be at fault, so the missing heartbeats of others prove nothing.
+            // This member's own writes are failing, so start measuring the other sites' silence from zero again. The
+            // DNS provider may be down, in which case their missing heartbeats prove nothing.
             self.sightings.interrupt();
         }
         if !self.sightings.is_watching() {
@@ -323,8 +323,8 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence number of this member's latest heartbeat that has been in the zone for three intervals. Every live
-    /// site has read it by now, so another site's heartbeat that does not acknowledge it must be a replay.
+    /// The sequence number that other sites must echo in their heartbeats to prove that these are fresh. It is that of
+    /// this member's newest heartbeat that is at least three intervals old, which every live site has read.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;
@@ -446,7 +446,8 @@ impl Survivor {
         match self.quorum {
             Quorum::Lost => now_ms >= self.quorum_ms + times.announce_delay(),
             Quorum::Partial => true,
-            // Keep the heartbeat TXT record until the other sites have noticed the quorum too.
+            // All voters are back. Keep publishing the heartbeat for a while, because other sites may not know that yet
+            // and could take this site for dead.
             Quorum::Whole => {
                 let late = now_ms >= self.quorum_ms + times.patience();
                 let shown = self.own_value.last_ordered_ms().is_some();
@@ -483,8 +484,8 @@ impl Survivor {
     pub(super) fn lease_runs(&self, now_ms: u64) -> bool {
         let until = self.own_value.lease_until_ms(&self.plan.timing);
         let asked = self.sightings.asked_ms.unwrap_or(0);
-        // The lease also needs recent reads: a member that cannot read the zone does not see a line's regular site ask
-        // for the line back.
+        // This member's lease on the DNS lines that it took over also ends if it has not read the zone for two
+        // intervals. Without reads, it would miss another site's request to get a line back.
         let reads = now_ms <= asked + 2 * self.plan.timing.interval;
         reads && until.is_some_and(|until| now_ms < until)
     }
@@ -522,8 +523,8 @@ impl Survivor {
     }
 }
 
-/// A hash of the configured lines (FNV-1a). It does not depend on the cluster key, because two sites may sign with
-/// different keys during a rotation.
+/// An FNV-1a hash of the configured DNS lines, which heartbeats carry so that sites can detect differing
+/// configurations. It is unkeyed, so that it stays equal across sites during a key rotation.
 fn mark(plan: &ProtocolPlan) -> u32 {
     const START: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;

@@ -20,8 +20,8 @@ impl Survivor {
         let over_ms = self.started_ms + times.flight;
         let read = self.sightings.asked_ms;
         let known = read.is_some_and(|asked| asked >= over_ms + times.settle);
-        // Write a heartbeat only after a recent read. It must acknowledge the other sites' recent heartbeats, or they
-        // reject it as a replay.
+        // Write a heartbeat only if the zone was read recently. A heartbeat proves that it is fresh by quoting the
+        // other sites' recent sequence numbers, and is rejected without them.
         let recent = read.is_some_and(|asked| now_ms <= asked + times.interval);
         known && recent && self.own_value.is_quiet(now_ms)
     }
@@ -50,8 +50,8 @@ impl Survivor {
         {
             let id = self.fresh_id();
             self.own_value.withdraw(id, now_ms);
-            // Wait one interval before trying to remove the heartbeat again. That happens only if a read still shows
-            // it.
+            // If a later read still shows the heartbeat record, retry its removal, but no sooner than one interval from
+            // now.
             self.withdraw_ms = now_ms + times.interval;
             orders.push(Order::Withdraw {
                 id,

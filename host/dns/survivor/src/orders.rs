@@ -100,8 +100,8 @@ pub enum Input {
     Read(CallId, Option<ZoneReading>),
     /// The answer to [`Order::Publish`], [`Order::Withdraw`] or [`Order::Point`].
     Answered(CallId, CallResult),
-    /// The answer to [`Order::HandBack`]: the group has stored these actions, which the member took without a quorum,
-    /// in its history.
+    /// Confirms that the Raft group has stored these actions, which this member took during a loss of quorum and
+    /// reported with [`Order::HandBack`].
     Merged(Vec<SurvivorAction>),
 }
 
@@ -111,8 +111,8 @@ pub enum Input {
 pub enum Order {
     /// Store this state durably, replacing the state stored earlier, *before* any later action starts.
     Remember(Memory),
-    /// Read the heartbeat TXT records of all sites and the records of all lines, from the provider and never from a
-    /// cache. Every part must be requested after the order was given.
+    /// Read all sites' heartbeat TXT records and all lines' address records from the DNS provider. Send new requests:
+    /// do not use a cache or a request that is already under way.
     Read {
         /// The id to pass back with the result of the read.
         id: CallId,
@@ -137,12 +137,12 @@ pub enum Order {
         /// The call to the DNS provider must not be sent after this time.
         not_after_ms: u64,
     },
-    /// Point the records of these DNS lines to this member's own site, in place.
+    /// Update the existing records of these DNS lines so that they point to this member's site.
     ///
-    /// Right before it sends a change of DNS records, the state machine's caller checks that `not_after_ms` is not
-    /// over, that there is still no quorum, and that each record still points to the given site. The last check uses
-    /// the provider's own compare-and-set where it has one: that is what `Change::before` is for. A line that fails the
-    /// check is left out. If no line is left, the answer is [`CallResult::NotDone`].
+    /// Just before sending the change, the caller checks three things: `not_after_ms` has not passed, there is still no
+    /// quorum, and each record still points to the previous site named in `lines`. The last check uses the provider's
+    /// compare-and-set (`Change::before`) if it has one. A line that fails it is skipped. If all are skipped, the
+    /// answer is [`CallResult::NotDone`].
     Point {
         /// The id to pass back with the result of the call.
         id: CallId,
@@ -163,7 +163,8 @@ pub enum Order {
 pub struct Memory {
     /// The last sequence number of this member's own heartbeat TXT records.
     pub seq: u64,
-    /// The last sequence number seen from each other site. A heartbeat TXT record that is not above it is a replay.
+    /// The highest heartbeat sequence number seen from each other site. A heartbeat with the same or a lower number is
+    /// a replay.
     pub seen: BTreeMap<SiteName, u64>,
     /// The actions that this member took without a quorum, and that the group has not stored in its history yet.
     #[serde(rename = "deeds")]
@@ -210,8 +211,8 @@ pub enum SurvivorActionKind {
         /// The site that the record pointed to before.
         from: SiteName,
     },
-    /// The site gave up serving the DNS line: to the line's regular site, to the group, or because its own service is
-    /// down.
+    /// The site stopped serving the DNS line voluntarily: the line's regular site is back, the quorum is back, or its
+    /// own service is down.
     Released,
     /// The site could not renew its heartbeat TXT record in time, and gave up serving the DNS line.
     Lapsed,

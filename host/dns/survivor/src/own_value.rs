@@ -17,8 +17,8 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// The time from which the call to the DNS provider can no longer take effect, assuming that its answer arrives at
-    /// `now_ms` or never.
+    /// The latest time at which the DNS provider could still apply this call: the latest time it can have been sent,
+    /// plus the maximum latency. `now_ms` is when its answer arrived or the wait for it ended.
     pub(crate) fn quiet_ms(&self, times: &Times, now_ms: u64) -> u64 {
         let sent_ms = now_ms.min(self.ordered_ms + times.send_window);
         sent_ms + times.flight
@@ -49,11 +49,11 @@ pub(crate) struct OwnValue {
     call: Option<Call>,
     quiet_ms: u64,
     written: Option<Written>,
-    /// When the state machine requested the last heartbeat write that is known to have reached the zone. `read_back_ms`
-    /// is the same time for the last heartbeat that was seen in a read.
+    /// The start time of this member's last heartbeat write that is confirmed to have succeeded.
     acknowledged_ms: Option<u64>,
     read_back_ms: Option<u64>,
-    /// Whether the last heartbeat TXT record may be missing from the zone, so that it has to be written again at once.
+    /// Whether this member must rewrite its heartbeat TXT record at once, for example because the last write failed or
+    /// timed out.
     pub(crate) again: bool,
     /// Whether a heartbeat TXT record of this site may be in the zone.
     pub(crate) in_zone: bool,
@@ -91,7 +91,8 @@ impl OwnValue {
         self.forget();
     }
 
-    /// Forgets the last heartbeat that this member wrote, which ends its lease on the lines that it serves.
+    /// Discards what this member knows of its last heartbeat write. The lease on its DNS lines is counted from that
+    /// write, so the lease ends too.
     pub(crate) fn forget(&mut self) {
         self.written = None;
         self.acknowledged_ms = None;
@@ -105,7 +106,8 @@ impl OwnValue {
             return;
         };
         match answer {
-            // Wait before the next write, because duplicates of the call may still arrive.
+            // Delay the next heartbeat write. A late duplicate of this write could still reach the provider and
+            // overwrite the newer heartbeat.
             CallResult::Done | CallResult::Unknown => self.wait_until(call.quiet_ms(times, now_ms)),
             CallResult::NotDone => {}
         }
@@ -160,8 +162,8 @@ impl OwnValue {
         must_show
     }
 
-    /// When this member's last heartbeat was first known to be in the zone. `None` unless the predicate `enough`
-    /// accepts what the heartbeat announces.
+    /// When the write of this member's last heartbeat was confirmed. `None` if it is unconfirmed, or if the predicate
+    /// `enough` rejects the heartbeat's claims on DNS lines.
     pub(crate) fn stands_ms(&self, enough: impl Fn(&ClaimSummary) -> bool) -> Option<u64> {
         let written = self.written.as_ref()?;
         written.stands_ms.filter(|_| enough(&written.summary))
@@ -172,14 +174,15 @@ impl OwnValue {
         self.acknowledged_ms
     }
 
-    /// Whether the sequence number of this member's last heartbeat is far behind one that it has read since. That
-    /// happens after it has lost its state file, and other sites may then ignore the heartbeat.
+    /// Whether this member's last heartbeat has a much lower sequence number than the highest that the member has since
+    /// read in the zone. This happens after the loss of its state file. Other sites may then ignore the heartbeat as a
+    /// replay.
     pub(crate) fn is_behind(&self) -> bool {
         let written = self.written.as_ref();
         written.is_some_and(|written| written.seq + FAR_BEHIND < self.seq)
     }
 
-    /// The sequence number of the last heartbeat TXT record if it is in the zone, and 0 otherwise.
+    /// The sequence number of this member's last heartbeat, or 0 if the write of that heartbeat is not confirmed.
     pub(crate) fn standing_seq(&self) -> u64 {
         let standing = self.written.as_ref();
         let standing = standing.filter(|written| written.stands_ms.is_some());

@@ -124,8 +124,7 @@ pub struct Timing {
 /// Why a configuration for DNS failover without a quorum is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum PlanError {
-    /// The heartbeat interval is too short for the time that a provider call may take to take effect or to become
-    /// visible.
+    /// The heartbeat interval is too short compared with the DNS provider's latency.
     #[error(
         "survivor mode in {zone}: the {what} of {found:?} is too long for an interval of {interval:?}; \
          set the interval to {needed:?} or more"
@@ -133,12 +132,13 @@ pub enum PlanError {
     #[message("survivor-mode-too-long-interval-set")]
     Timing {
         zone: ZoneName,
-        /// Which duration is too long: `settle time` or `flight time`.
+        /// Which delay of the DNS provider is too long: `flight time` (until a write is applied) or `settle time`
+        /// (until reads show it).
         what: Message,
-        /// The length of the duration that is too long.
+        /// The configured delay of the DNS provider that is too long for the heartbeat interval.
         found: Duration,
         interval: Duration,
-        /// The shortest interval that works.
+        /// The shortest heartbeat interval that the DNS provider's delay allows.
         needed: Duration,
     },
     /// There are two failover rules for one DNS line, or a rule names a site twice.
@@ -180,7 +180,8 @@ pub struct ProtocolPlan {
 }
 
 impl ProtocolPlan {
-    /// Checks and sorts the failover rules. `lines` are those of the services that may fail over without a quorum.
+    /// Validates and sorts the failover rules. `lines` has one rule for each DNS line that may fail over without a
+    /// quorum.
     ///
     /// # Errors
     /// [`PlanError`], whose text is a message for the operator.
@@ -275,10 +276,11 @@ pub(crate) struct Times {
     /// How long to wait after a change until the provider's reads surely show it, even if this member's clock runs
     /// fast.
     pub(crate) settle: u64,
-    /// How long to wait after sending a provider call until it surely can no longer take effect, even if this member's
-    /// clock runs fast.
+    /// The maximum time from sending a request until the DNS provider applies it, in milliseconds, with a margin for
+    /// clock drift.
     pub(crate) flight: u64,
-    /// How long after the state machine has requested a provider call that call may still be sent.
+    /// The time limit for sending a request to the DNS provider, in milliseconds, counted from when the state machine
+    /// ordered the request.
     pub(crate) send_window: u64,
     /// How long one heartbeat entitles this member to keep its lines, counted from when its write was requested. See
     /// the crate's documentation.
@@ -320,8 +322,8 @@ impl Times {
         3 * self.interval
     }
 
-    /// How long after losing the quorum a member starts to publish heartbeats. This must be before any line may be
-    /// taken over, so that other sites do not mistake its lack of a heartbeat for its death.
+    /// How long after losing the quorum a member starts to publish heartbeats. It never exceeds the delay before
+    /// takeovers may start, or other sites could take a live member for dead.
     pub(crate) fn announce_delay(&self) -> u64 {
         self.quorum_delay.min(self.interval)
     }

@@ -39,7 +39,7 @@ struct Sighting {
     changed_ms: Option<u64>,
     /// Whether the site's heartbeat TXT record changed while it was being watched.
     moved: bool,
-    /// The site's TXT values at the last read, so that an unchanged text is verified only once.
+    /// The other site's raw heartbeat TXT values from the last read, kept to avoid verifying the same signature again.
     text: Vec<String>,
 }
 
@@ -79,15 +79,16 @@ impl Sightings {
         self.since_ms.is_some()
     }
 
-    /// Restarts the timers that declare other sites dead if the last read of the zone was more than `longest_ms` ago.
+    /// If the zone was last read more than `longest_ms` ago, starts measuring the other sites' silence from zero again,
+    /// because their heartbeats may have been missed.
     pub(crate) fn interrupt_after_gap(&mut self, longest_ms: u64, now_ms: u64) {
         if now_ms > self.answered_ms + longest_ms {
             self.interrupt();
         }
     }
 
-    /// Records the other sites' heartbeats from a read of the zone. Ignores sites that are not configured, and
-    /// heartbeats that do not acknowledge this member's heartbeat number `echo`, which may be replays.
+    /// Records the other sites' heartbeats from a read of the zone. Unconfigured sites are ignored. `echo` is a recent
+    /// sequence number of this member: a heartbeat whose writer has not seen it is ignored as a possible replay.
     pub(crate) fn observe(
         &mut self,
         key: &ClusterKey,
@@ -122,8 +123,8 @@ impl Sightings {
             let known = sighting.seen_seq;
             let any = self.flaws.has(Flaw::TakesReplaysForChanges);
             if value.seq > known && !any && !echoes(&value) {
-                // Forget the rejected heartbeat's text, so that the next read checks it again. That read may require a
-                // less recent acknowledgement (`echo`), and so accept it.
+                // This heartbeat was rejected as a possible replay. Clear its cached text so that the next read checks
+                // it again, because the freshness requirement may be lower by then.
                 sighting.text.clear();
                 continue;
             }

@@ -122,8 +122,8 @@ fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
 fn a_line_is_not_free_before_the_group_knows_that_it_was_moved() {
     for seed in 0..200 {
         let mut simulator = two(seed);
-        // With a bad link, the DNS provider's answer to the record change may be lost, so that only a later read shows
-        // its result.
+        // For half of the seeds, make the site's connection to the DNS provider lossy. The site may then learn only
+        // from a later read that its record change succeeded.
         if seed % 2 == 0 {
             simulator.sites[SH].link = Link::Bad;
         }

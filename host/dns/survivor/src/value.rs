@@ -165,12 +165,12 @@ fn context(plan: &ProtocolPlan, site: &SiteName) -> String {
 
 /// Whether a site's longest possible heartbeat TXT record fits into one TXT string, with this many sites and lines.
 pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
-    // For the worst case, list all lines both as wanted and as taken. A line is never both, but a set's encoded length
-    // depends only on its last line.
+    // Build the longest possible heartbeat, with every DNS line both requested and held. That is no overestimate: each
+    // set is a bitmap, so its highest line alone decides its length.
     let all = Lines::all(lines);
     let longest = Value {
         revision: u64::MAX,
-        // This sequence number is enough for ten heartbeats per second over 300 years.
+        // Assume a sequence number of at most 11 digits, which lasts 300 years at ten heartbeats per second.
         seq: 99_999_999_999,
         tag: u32::MAX,
         at: Some(99_999_999_999),

@@ -23,8 +23,8 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 /// Sends the HTTP requests of hooks, which are steps that operators add to site moves. It connects only to addresses
 /// that this member's configuration allows.
 pub struct HookCaller {
-    /// The HTTP client setup. It is made at the first call, because most groups have no hook, unless a CA file has to
-    /// be checked at start.
+    /// The HTTP client setup for calling hooks. It is created lazily, because most installations have no hooks. If a CA
+    /// file is configured, it is created at startup to validate that file.
     outbound: OnceLock<Result<Outbound, SetupError>>,
     networks: PrivateNetworks,
 }

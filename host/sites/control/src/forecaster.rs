@@ -173,8 +173,8 @@ impl Forecaster {
         portolan_types::messages::json::answer(&answer)
     }
 
-    /// Stores the site of each node that has no configured site but whose address belongs to one. Returns the address
-    /// book.
+    /// Assigns a site to each database node that has none configured, by looking up the node's address. Returns the
+    /// table of the sites' addresses that it used.
     pub(crate) async fn locate(&self) -> Result<AddressBook, SitesError> {
         let book = self.traffic.addresses().await?;
         if self.member.has_feature(Feature::Evidence) {
@@ -190,7 +190,8 @@ impl Forecaster {
         let (_, (_, election_ms)) = self.member.timing();
         let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
         let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
-        // Only a site's loss is forecast without that site's Raft members, because a planned move stops no member.
+        // When forecasting a site's loss, assume that the Raft members at that site are gone. A planned move leaves
+        // them running.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
         let mut data = self.data.forecast(scenario, acting, &book, effort).await?;
         let (shards, assumed) =
@@ -246,8 +247,8 @@ impl Forecaster {
             forecast.unknowable.extend(part.unknowable);
         }
         let mut survivors = forecast.quorum.left.clone();
-        // For a site's planned move, this member also runs the forecast's tests, because as the leader it carries out
-        // the first steps.
+        // For a planned move, include this member among those that run the connectivity tests, even if it is at the
+        // affected site. As the leader, it carries out the first steps.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
@@ -266,8 +267,8 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // A member's DNS and Sentinel ports must be tested from another member. If only one member would survive,
-            // the members that would be lost test its ports.
+            // A member's DNS and Sentinel ports must be tested by another member. If only one member is outside the
+            // site in question, let the members at that site test it.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);
@@ -290,8 +291,8 @@ impl Forecaster {
         Ok(forecast)
     }
 
-    /// Replaces the assumption that the surviving members answer for a zone with test queries to their DNS servers.
-    /// Returns those tests.
+    /// Returns test queries for the built-in DNS servers that would survive a site's loss. If there are any, removes
+    /// from `decided` the untested assumption that those servers answer.
     fn name_servers(
         &self,
         decided: &mut Vec<Dependency>,

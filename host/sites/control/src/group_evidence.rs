@@ -8,7 +8,8 @@ use portolan_site_model::{
 };
 use portolan_types::{Message, message};
 
-/// The tests that show that the remaining voters reach one another. It is not enough that the leader reaches them all.
+/// Returns one connectivity test for each voter that would survive a site's loss. The survivors must reach one another,
+/// not only be reachable from the current leader.
 pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     rest.left.iter().filter(|_| rest.is_kept).map(|id| Need {
         kind: DependencyKind::Quorum,
@@ -18,8 +19,8 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// The reachability tests for the operator's HTTP hooks that a site's loss or move would call. For a site's loss, those
-/// are the site's evacuation hooks and its loss hooks. Hooks that serve as checks are tested in every scenario except a
+/// Returns a reachability test for each HTTP hook that this scenario would call. A site's loss includes the hooks for
+/// evacuations as well as those for losses. Hooks that are health checks are included in every scenario except a site's
 /// return.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],

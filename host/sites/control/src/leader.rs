@@ -59,7 +59,8 @@ pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker)
     sites.gauges.clear();
 }
 
-/// Runs `turn` whenever the documents of sites change, and at the time that its previous run returned.
+/// Runs `turn` in a loop. Each run returns when the next is due. A change of the stored site data starts the next run
+/// early.
 async fn on_change<F>(sites: &Sites, worker: Worker, turn: impl Fn() -> F)
 where
     F: Future<Output = Result<Option<u64>, SitesError>>,

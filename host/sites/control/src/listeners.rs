@@ -25,7 +25,7 @@ pub(crate) struct Listeners {
     pub(crate) dns_port: Option<SocketAddr>,
 }
 
-/// The test queries for the embedded DNS servers that would survive a site's loss. `addresses` are those of the
+/// Returns one test query for `zone` per built-in DNS server that would survive a site's loss. `addresses` lists the
 /// surviving members.
 pub(crate) fn name_servers(
     all: &BTreeMap<MemberId, Listeners>,
@@ -88,8 +88,8 @@ pub(crate) fn discovery(
     Some(Evidence { needs, decided: Vec::from_iter(none_left), unknowable: Vec::new() })
 }
 
-/// If a name server or a Sentinel port failed a forecast's test but another one answers, rates it as unproven instead
-/// of failed, because clients may know the other one too.
+/// Downgrades a failed test of a name server or Sentinel port to "unproven" if an equivalent server passed its test.
+/// Clients may be able to fall back to that server.
 pub(crate) fn allow_for_others(tried: &mut [Dependency]) {
     let ports = tried.iter().filter(|it| {
         it.state == Proof::Proven

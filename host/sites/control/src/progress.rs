@@ -34,7 +34,8 @@ impl Document for SitesState {}
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) note: Option<Message>,
-    /// How long the next step must wait for resolvers' caches to expire.
+    /// The DNS TTL that the next step of the evacuation or return must wait out, so that resolvers drop the old
+    /// answers.
     pub(crate) ttl: Option<Duration>,
     pub(crate) stalls: Vec<Stall>,
     pub(crate) differences: Vec<Message>,
@@ -52,7 +53,8 @@ pub(crate) enum StepEnd {
     Passed(Message),
 }
 
-/// A site's move plan and the sites' shared state, which change together.
+/// An evacuation or return plan, together with the global record of which site is evacuated and which plan is open.
+/// Both are updated together.
 pub(crate) struct Progress {
     pub(crate) state: SitesState,
     pub(crate) plan: Plan,
@@ -123,14 +125,15 @@ impl Progress {
         Ok(())
     }
 
-    /// Ends a site's move plan that has changed nothing, and marks it as refused.
+    /// Closes an evacuation or return plan as refused, with `reason`. Call it only before the plan has changed
+    /// anything.
     pub(crate) fn refuse(&mut self, reason: Message) {
         self.record(message!("site-refused", "refused: {reason}"));
         self.plan.reason = Some(reason);
         self.close(PlanState::Refused);
     }
 
-    /// Rolls back a site's move plan that has nothing to undo.
+    /// Cancels an evacuation or return plan that has not changed anything yet, by marking it as rolled back.
     pub(crate) fn abandon(&mut self, by: &Message) {
         take_back(&mut self.plan, by, self.now_ms);
         self.close(PlanState::RolledBack);
@@ -269,8 +272,8 @@ impl Progress {
         (step.state, step.note, step.ended_ms) =
             (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
         let text = message!("site-has-failed", "{name} has failed: {reason}", name = step.name());
-        // A failed initial check ends the site's move plan only if no site is out of service. Otherwise the plan stays
-        // open, so that the site is not forgotten.
+        // If the plan's safety check fails and no site is evacuated, close the plan as refused. If a site is evacuated,
+        // keep the plan open as failed, so that the operator still sees unfinished work.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
             return self.refuse(reason.to_owned());
         }

@@ -9,8 +9,8 @@ use portolan_types::{MemberId, Message, message};
 /// A member that has not answered the leader for this many milliseconds is not counted towards the quorum.
 const SILENT_MS: u64 = 3_000;
 
-/// The members that would be lost with a site. A member that several sites name has several uplinks, and survives the
-/// loss of each.
+/// The members that would be lost with a site. A member that is listed under another site as well is not included,
+/// because it stays reachable through that site's uplink.
 pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId> {
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         sites.iter().partition(|it| is_same_site(&it.name, site));

@@ -100,7 +100,8 @@ impl Fleet {
         Ok(Some(handle))
     }
 
-    /// A site resource bound to its plugin. Fails if there is no such resource.
+    /// Returns the handle for calling the plugin that manages the named resource, such as a database. Fails if the
+    /// resource does not exist.
     pub(crate) async fn existing(
         &self,
         store: &SiteStore,

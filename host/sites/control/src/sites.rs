@@ -44,7 +44,7 @@ pub struct Ports {
     pub dns_port: Option<std::net::SocketAddr>,
     /// The plugins of site resources. Without plugins, no resource can be defined.
     pub plugins: Option<Plugins>,
-    /// Records in the group that a site resource's plugin is trusted, when the plugin is first used.
+    /// The service that marks a plugin as trusted for the whole Raft group when a resource first uses that plugin.
     pub adopter: Adopter,
 }
 
@@ -57,7 +57,8 @@ pub struct Sites {
     pub(crate) watched: OwnWatch,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) adopter: Adopter,
-    /// Whether the changes come from desired-state files.
+    /// Whether this instance of the service applies desired-state files, for which validation is more lenient than for
+    /// API requests.
     pub(crate) takes_files: bool,
 }
 
@@ -119,8 +120,8 @@ impl Sites {
         }
     }
 
-    /// A copy of this service for applying desired-state files. Those may name sites that do not run yet, and keep
-    /// maintenance windows that are over.
+    /// A copy of this service with more lenient validation, for applying desired-state files. It accepts sites that are
+    /// not running yet, and maintenance windows in the past.
     #[must_use]
     pub fn for_files(&self) -> Self {
         Self { takes_files: true, ..self.through(&self.store.member) }

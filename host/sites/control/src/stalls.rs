@@ -1,5 +1,5 @@
-//! Every voter watches whether the shards whose masters a site's move plan hands over accept writes, so that the
-//! measurement survives a change of leader.
+//! Measures how long shards reject writes while their masters move during a site's evacuation or return. Every voter
+//! measures, so that a change of leader does not lose the result.
 
 use std::time::Duration;
 
@@ -17,11 +17,12 @@ use crate::sites::Sites;
 pub(crate) const TOPIC: &str = "sites.stalls";
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// The write stalls that one member has seen during a site's evacuation or return.
+/// One member's measurement of how long Redis shards accepted no writes during a site's evacuation or return.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Watched {
     plan: u64,
-    /// Whether the member has been watching since before any master was moved.
+    /// Whether the measurement of write downtime is complete: it began before the evacuation or return moved its first
+    /// master.
     is_whole: bool,
     longest: Option<Stall>,
 }
@@ -65,7 +66,8 @@ pub(crate) async fn watch(sites: &Sites) {
     }
 }
 
-/// The site move plan in progress, if it moves masters and this member is a voter.
+/// Returns the evacuation or return plan whose write downtime this member should measure. `None` unless a plan that
+/// moves masters is open and this member is a voter.
 async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     let (store, member) = (&sites.store, &sites.store.member);
     let open = store.state(Stale).await?.1.open_plan;
@@ -73,11 +75,11 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     Ok(plan.filter(|it| it.steps.iter().any(|it| it.kind == StepKind::MoveMasters)))
 }
 
-/// The longest write interruption of a shard so far in a site's move, and whether a member has watched all the time.
+/// Returns the longest write downtime of any shard during an evacuation or return, and whether any member measured from
+/// the start.
 ///
-/// The result is the shortest stall that any member with a complete observation has seen, because a member that is cut
-/// off from a node sees a stall that clients may not have. Members at the evacuated site count only if there is no
-/// voter elsewhere, because they may be cut off together with the old masters.
+/// Each voter reports the longest downtime that it saw. The lowest complete report is used, because a voter's own
+/// network trouble can inflate its figure. Voters at the evacuated site are asked only if there are no others.
 pub(crate) async fn longest(
     sites: &Sites,
     plan: &Plan,

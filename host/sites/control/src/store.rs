@@ -21,13 +21,13 @@ pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
 /// The key prefix of event journals: `resource/NAME` for a site resource, and `site/NAME` for a site's loss hooks.
 pub const EVENTS: &str = "sites/events/";
-/// The key prefix of the records of which hooks have been called after a site's loss. Each site that is down has one,
-/// as long as any hook is defined for losses.
+/// The store key prefix for tracking which hooks were already called after a site went down. There is one key per down
+/// site, if any such hooks are configured.
 pub(crate) const LOSSES: &str = "sites/losses/";
 pub(crate) const RUNNER: &str = "sites/runner";
 
-/// The most names of DNS services that the stored forecast of a site's move keeps. With the limits on masters, lines
-/// and risks, this makes the forecast fit into one value.
+/// The maximum number of DNS service names saved with an evacuation plan's predicted outcome. This and the limits below
+/// keep the prediction within the store's size limit for a value.
 const MAX_SERVICES: usize = 5_000;
 const MAX_MASTERS: usize = 2_000;
 const MAX_LINES_OR_RISKS: usize = 500;
@@ -48,7 +48,7 @@ pub(crate) fn forecast_key(id: u64) -> String {
     format!("sites/forecasts/{id:010}")
 }
 
-/// Reads and changes documents. Clones share the member.
+/// Access to the site data in the Raft store, such as evacuation plans, hooks and resources. Clones use the same store.
 #[derive(Clone)]
 pub(crate) struct SiteStore {
     pub(crate) member: Member,
@@ -74,7 +74,8 @@ impl SiteStore {
         }
     }
 
-    /// Fails unless all members support site resources, and hooks that run outside of site evacuations and returns.
+    /// Fails unless every member's release supports two features: site resources, and hooks that are triggered outside
+    /// evacuation and return plans.
     pub(crate) fn check_resources_known(&self, field: &str) -> Result<(), SitesError> {
         match self.member.has_feature(Feature::SiteResources) {
             true => Ok(()),
@@ -107,8 +108,8 @@ impl SiteStore {
         self.member.has_feature(Feature::Evidence)
     }
 
-    /// Whether all members can run the forecast tests of feature level 4: requesting pages as a client does, testing
-    /// one another's ports, and sending credentials with health checks.
+    /// Whether every member's release supports the readiness tests added in feature level 4: fetching web pages,
+    /// connecting to other members' ports, and health checks with credentials.
     pub(crate) fn has_client_trials(&self) -> bool {
         self.member.has_feature(Feature::Watching)
     }

@@ -1,4 +1,4 @@
-//! Runs the tests that check a forecast's assumptions, on this member and on others.
+//! Runs live tests, on this member and on others, of whether failover would work if a site were lost or evacuated.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -29,18 +29,19 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
 /// How long a site resource's plugin, or an operator's check hook, may take in a forecast's test.
 const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
-/// How long the result of a forecast's test of a DNS provider or a hook is reused even if a user asks for a fresh one.
+/// The minimum time between two tests of the same DNS provider or hook. Within it, even an explicit request gets the
+/// cached result.
 const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
 /// How long the result of a failed test of a third party's server is reused by periodic forecasts. `REUSED_IF_PROVEN`
 /// applies to a successful one.
 const REUSED_IF_FAILED: Duration = Duration::from_secs(15);
 const REUSED_IF_PROVEN: Duration = Duration::from_secs(600);
 
-/// A group of a forecast's tests that are run together.
+/// A category of failover readiness tests. The tests of one category are run together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Batch {
     Members,
-    /// The forecast's tests that contact a third party's server, such as a provider or a hook.
+    /// Readiness tests that contact an external server, such as a DNS provider or a hook's URL.
     Foreign,
     Checks,
     Visits,
@@ -114,8 +115,9 @@ pub(crate) struct Witness {
 pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
 impl Witness {
-    /// Asks the members that would survive (`survivors`) to run the test of each of the `needs`. Some tests run only on
-    /// this member. The members in `others` only report where they listen.
+    /// Runs the failover readiness tests in `needs` and collects the results. Most run on each of the `survivors`, the
+    /// members that would outlive the site's loss. Some run only on this member. The members in `others` only report
+    /// their listening addresses.
     pub(crate) async fn hear(
         &self,
         needs: Vec<Need>,
@@ -256,7 +258,8 @@ impl Witness {
                 }
             }
             Trial::Port { owner: Some(owner), address, zone } => {
-                // A loopback address of another machine cannot be tested.
+                // Skip the connection test if the port is this member's own, or listens only on another machine's
+                // loopback address.
                 let is_hidden =
                     listeners::is_loopback(address) && !listeners::is_loopback(member.advertise());
                 return match *owner == member.id() || is_hidden {
@@ -358,8 +361,8 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
             (age >= REUSED_IF_ASKED || last.effort < asked || !is_proven).then_some(asked)
         }
         _ if is_proven => (age >= REUSED_IF_PROVEN).then_some(asked),
-        // Repeat a failed test at least as thoroughly as before: a read would not show that a refused write works
-        // again.
+        // Retry a failed test at least as thoroughly as it was last run. For example, if a DNS provider refused a test
+        // write, a read-only test must not clear that failure.
         _ => (age >= REUSED_IF_FAILED).then_some(last.effort.max(asked)),
     }
 }

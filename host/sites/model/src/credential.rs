@@ -16,18 +16,19 @@ const MAX_HEADER_BYTES: usize = 64;
 const RESERVED_HEADERS: [&str; 6] =
     ["host", "connection", "content-", "transfer-", "portolan-", "idempotency-key"];
 
-/// An HTTP header with a secret value. A credential is always set as a whole, so a stored value cannot be redirected to
-/// another server.
+/// An HTTP header with a secret value, and the server that may receive it. Changing the server requires entering the
+/// secret again, so nobody can redirect a stored secret to another server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "HookCredential")]
 pub struct Credential {
     /// The name by which hooks and health checks refer to the credential.
     pub name: String,
-    /// The only server that gets the credential, such as `https://db.example.com:8008`. With the value `checks`, health
-    /// checks may send it to any site instead.
+    /// The only server that may receive the credential, such as `https://db.example.com:8008`. The special value
+    /// `checks` makes it a credential for health checks, which send it to whichever site they check.
     pub origin: String,
-    /// The name of the header. If left out, `Authorization`. For checks, `?token` names a query parameter.
+    /// The name of the HTTP header, `Authorization` by default. In a credential for health checks, a name that starts
+    /// with `?`, such as `?token`, sends the secret as that query parameter instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
     /// The whole value of the header, such as `Bearer …`, in at most 8,192 bytes.
@@ -41,15 +42,16 @@ pub struct Credential {
 pub struct CredentialView {
     /// The name of the credential.
     pub name: String,
-    /// The only server that gets the credential, or `checks` for a credential of health checks.
+    /// The only server that may receive the credential. The special value `checks` means that health checks send it to
+    /// whichever site they check.
     pub origin: String,
     /// The name of the credential's header, in lower case.
     pub header: String,
 }
 
 impl Credential {
-    /// The `origin` of a credential for health checks. Checks connect to addresses that operators can change, so they
-    /// never get a hook's credential.
+    /// The special value of `origin` that allows health checks to use a credential. They may use no other credentials,
+    /// because an operator can point a health check at any address.
     pub const CHECKS: &str = "checks";
 
     /// The query parameter that carries the value, if no header does.

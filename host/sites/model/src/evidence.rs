@@ -43,7 +43,7 @@ pub struct Dependency {
 pub enum Proof {
     /// The dependency was checked, and does not hold.
     Failed,
-    /// There is no recent evidence for the dependency.
+    /// This precondition for failover has not been verified recently, so it may or may not hold.
     Unproven,
     /// The dependency was checked recently, and holds.
     Proven,
@@ -58,9 +58,9 @@ pub enum Proof {
 pub enum Grounds {
     /// The operator has stated it, and nothing has verified it.
     Stated,
-    /// The state follows from a setting, or from what a server reports.
+    /// The precondition for failover was judged from a setting or a server's own report, without a test.
     Read,
-    /// A member has tested the dependency.
+    /// The precondition for failover was judged by a live test that a member ran.
     Tried,
 }
 
@@ -73,21 +73,21 @@ pub enum Grounds {
 pub enum DependencyKind {
     /// A majority of the voters is left, and they reach one another.
     Quorum,
-    /// Nothing that is configured to be at another site has an address of this site.
+    /// Everything that is configured to be at another site really is elsewhere, judging by its address.
     Placement,
     /// Checks notice that the site is down.
     Detection,
-    /// Another site serves the application.
+    /// A precondition for failover: a standby site is able to serve the application.
     Spare,
     /// The surviving members can change the DNS records at the provider.
     Provider,
-    /// A name server still answers for the zone.
+    /// A precondition for failover: a name server for the zone remains after the site is lost.
     NameServers,
     /// No static DNS record, which failover does not change, points to the site.
     Records,
     /// The quotas of the store and the providers have room for the changes.
     Quota,
-    /// A replica is made the master, and takes writes.
+    /// A precondition for surviving a site's loss: a replica elsewhere can be promoted to master and accept writes.
     Failover,
     /// The replica that would take over has its master's data and a live link.
     Replication,
@@ -95,21 +95,22 @@ pub enum DependencyKind {
     Equality,
     /// The surviving members can send the commands of a failover to the nodes.
     Commands,
-    /// Clients can still ask a Sentinel port for the master.
+    /// After the site is lost, clients can still find the master through a surviving member's Redis Sentinel port.
     Discovery,
     /// A hook can be called.
     Hook,
     /// The recovery stays within a service's limits on downtime and data loss.
     Objective,
-    /// The stored state can be read.
+    /// A precondition for predicting a failover: the leader can read the relevant data in Portolan's store.
     State,
-    /// A site resource, such as a database, has an active instance after the site's loss or move.
+    /// A precondition for failover: each plugin-managed resource, such as a database, has a working primary after the
+    /// site's loss or move.
     Resource,
 }
 
 impl Dependency {
-    /// Creates a dependency that the leader decides from its own state, without running a test. The forecast later adds
-    /// who has checked it, and when.
+    /// Creates a precondition for failover whose result the leader already knows from its stored data, so no test is
+    /// needed. `checked_by` and `checked_ms` are filled in later.
     pub fn new(
         kind: DependencyKind,
         subject: impl Into<Message>,
@@ -127,14 +128,14 @@ impl Dependency {
         }
     }
 
-    /// This dependency with another kind of evidence.
+    /// Sets how this precondition for failover was verified: stated by the operator, read from a setting, or tested.
     #[must_use]
     pub fn resting_on(self, grounds: Grounds) -> Self {
         Self { rests_on: Some(grounds), ..self }
     }
 
-    /// This dependency of a forecast, converted to a risk entry, unless it is proven. Risks use only the kinds that
-    /// clients of 0.2.0 know.
+    /// Converts a failed or unverified precondition for failover to a risk. `None` if it was verified to hold. Only the
+    /// risk kinds that 0.2.0 clients know are used.
     pub fn risk(&self) -> Option<Risk> {
         use DependencyKind as Kind;
         let kind = match (self.state, self.kind) {
@@ -174,15 +175,15 @@ impl From<&Risk> for Dependency {
 /// The evidence that one part of Portolan, such as DNS steering or the clusters, contributes to a forecast.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
-    /// The dependencies that the leader decides from its own state.
+    /// The preconditions for failover that the leader has evaluated from its stored data, without a test.
     pub decided: Vec<Dependency>,
-    /// The forecast's dependencies that members have to prove by running tests.
+    /// The preconditions for failover that members still have to verify with a live test.
     pub needs: Vec<Need>,
     /// The things that the forecast depends on, but that Portolan has no way to check.
     pub unknowable: Vec<Message>,
 }
 
-/// A dependency of a forecast that a member can prove only by running a test.
+/// A precondition for failover, such as a reachable replica, together with the live test that verifies it.
 #[derive(Debug, Clone)]
 pub struct Need {
     pub kind: DependencyKind,
@@ -193,8 +194,8 @@ pub struct Need {
 }
 
 impl Need {
-    /// Combines the results of all members that should have run this test into a dependency of the forecast. The worst
-    /// result counts. If no member was able to run it, the error says what cannot be known.
+    /// Combines the members' results of this test into one verdict, in which the worst result wins. If no member could
+    /// run the test, returns the reason as the error.
     pub fn judge<'a>(
         self,
         findings: impl Iterator<Item = (MemberId, &'a Finding)> + Clone,

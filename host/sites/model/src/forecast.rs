@@ -46,7 +46,8 @@ pub struct Scenario {
     pub site: String,
     /// What happens to the site.
     pub change: SiteChange,
-    /// The site that should take over. If left out, the next by priority.
+    /// The site that should take over the traffic of the lost or evacuated site. If left out, the configured site
+    /// priorities decide.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
@@ -59,9 +60,9 @@ pub struct Forecast {
     pub scenario: Scenario,
     /// When the forecast was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What would not recover from the site's loss, or not move with the site. The scenario is safe if this list is
-    /// empty. For a loss, each dependency without evidence is listed with the kind `unknown`. Such dependencies do not
-    /// stop an evacuation or a return.
+    /// Everything that would not recover from the site's loss, or would not move with the site. An empty list means
+    /// that the scenario is safe. For a loss, preconditions that could not be verified are listed too, with the kind
+    /// `unknown`. They do not block an evacuation or a return.
     pub risks: Vec<Risk>,
     /// The ISP lines in DNS that move to other sites.
     pub lines: Vec<LineMove>,
@@ -94,7 +95,8 @@ impl Forecast {
     }
 }
 
-/// An ISP line that moves between the same sites for several DNS services of a zone.
+/// The move of one ISP line from its old sites to new ones. One entry covers all DNS services of a zone that make the
+/// same move.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineMove {
     /// The DNS zone of the services.

@@ -44,8 +44,8 @@ pub enum Occasion {
     /// The hook runs once after the unplanned loss of a site, when the site's DNS lines (phase `traffic`) or its
     /// masters (phase `data`) have moved away. `when` is `after`.
     Loss,
-    /// The hook is a check: it runs for each forecast of a site's loss or move, and its failure is reported as a risk.
-    /// It is a `GET`, and runs `before` the phase that needs it.
+    /// The hook is a readiness check. It is called with `GET` for each forecast of a site's loss or move, and a failure
+    /// is reported as a risk. In a plan, it runs `before` its configured phase.
     Check,
 }
 

@@ -46,17 +46,18 @@ pub struct TrafficSite {
     pub lines: Vec<ServedLine>,
 }
 
-/// The sites that suit the DNS services that follow one cluster's masters.
+/// Where a cluster's masters should be, according to the DNS services that are configured to run at the same site as
+/// those masters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Followers {
-    /// The healthy sites that serve the DNS services' ISP lines, and then the sites that would take the lines over, the
-    /// best first.
+    /// The candidate sites for the cluster's masters, best first. Healthy sites that currently serve the associated DNS
+    /// services come before standby sites.
     pub sites: Vec<String>,
-    /// The sites that are down for all DNS services that are set to stay with the cluster's masters.
+    /// The sites at which every DNS service associated with the cluster is down, so that masters should move away.
     pub down: BTreeSet<String>,
 }
 
-/// Selects a part of the DNS services that a site's move affects.
+/// Selects the DNS services that move independently of the databases, or those that move with database masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Services {
     /// The DNS services that move when the site's traffic moves, whatever the database masters do.
@@ -74,7 +75,8 @@ pub struct TrafficForecast {
     pub lines: Vec<LineMove>,
     /// The DNS lines that would not move or recover, and why.
     pub risks: Vec<Risk>,
-    /// The conditions that moving the DNS lines depends on.
+    /// The preconditions for the DNS failover, such as a working provider and standby site, with their results or
+    /// pending tests.
     pub evidence: Evidence,
 }
 
@@ -105,13 +107,14 @@ pub struct Handovers {
 /// The interface through which sites use DNS steering.
 #[async_trait]
 pub trait Traffic: Send + Sync {
-    /// A copy of this interface that reads and writes the store through the handle `member`.
+    /// Returns a copy of this DNS steering service that makes all its store reads and writes through `member`.
     fn through(self: Arc<Self>, member: &Member) -> Arc<dyn Traffic>;
 
     /// All sites, including every change that this member had applied before the call. May be called on any member.
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError>;
 
-    /// Forecasts what steering would decide after the clusters have done what `data` says. No provider is called.
+    /// Predicts how DNS records would change in `scenario`, assuming that the database masters move as `data` predicts.
+    /// No DNS provider is called.
     async fn forecast(
         &self,
         scenario: &Scenario,
@@ -148,12 +151,12 @@ pub trait Traffic: Send + Sync {
     /// One sentence for each DNS line that ended up at other sites than the forecast expected.
     async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError>;
 
-    /// The clusters whose masters some DNS services are set to stay with, with the sites that suit those services. This
-    /// is nearly free while nothing changes.
+    /// Returns the preferred sites for each cluster's masters, based on the DNS services that must run at the same site
+    /// as them. The result is cached.
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError>;
 
-    /// For each cluster whose masters DNS services follow, stores the sites of those masters if they have changed.
-    /// Deletes the entries of all other clusters.
+    /// Writes the current sites of each cluster's masters to the store, so that DNS services can point to the same
+    /// sites. Clusters that no DNS service follows are removed from that data.
     async fn follow(&self, sites: &DataSites) -> Result<(), SitesError>;
 }
 
@@ -170,8 +173,8 @@ pub trait Data: Send + Sync {
     /// nothing changes.
     async fn locate(&self, book: &AddressBook) -> Result<(), SitesError>;
 
-    /// Forecasts what the cluster controller would decide. With more than routine effort, the nodes are probed afresh
-    /// if they are few.
+    /// Predicts which masters would fail over or move in `scenario`. Unless `effort` is `Routine`, the nodes are probed
+    /// again first, provided that there are few.
     async fn forecast(
         &self,
         scenario: &Scenario,
@@ -187,9 +190,9 @@ pub trait Data: Send + Sync {
     /// called on any member.
     async fn watch_writes(&self, scenario: &Scenario, note: &(dyn Fn(Stall) + Send + Sync));
 
-    /// Hands over the site's masters without a loss and takes its nodes out of service, or undoes both. No further
-    /// handover begins after `stop` is cancelled. With `force`, a master that no replica elsewhere can replace may
-    /// stay.
+    /// For an evacuation, hands the site's masters over without data loss and drains its nodes. For a return, undoes
+    /// both. No new handover starts once `stop` is cancelled. With `force`, it is not an error if a master has no
+    /// replica elsewhere to take over.
     async fn move_masters(
         &self,
         scenario: &Scenario,
@@ -197,12 +200,12 @@ pub trait Data: Send + Sync {
         stop: &CancellationToken,
     ) -> Handovers;
 
-    /// Checks that each shard with a node at the site has its master where the scenario wants it, and that the master
-    /// accepts a write. No data is changed.
+    /// After a site's evacuation or return, checks that the masters have left the site or come back to it, and that
+    /// they accept writes. No data is changed.
     async fn verify(&self, scenario: &Scenario, force: bool) -> Result<(), SitesError>;
 
-    /// One sentence for each expected move whose shard has another master than expected, and for each failover or data
-    /// loss in those clusters since `since_ms`.
+    /// Compares the predicted master moves in `expected` with what happened. Returns a message for each shard that got
+    /// a different master, and for each failover or data loss in the affected clusters since `since_ms`.
     async fn differences(
         &self,
         expected: &[MasterMove],
@@ -217,7 +220,8 @@ pub trait Data: Send + Sync {
         followers: &BTreeMap<ClusterName, Followers>,
     ) -> Result<DataSites, SitesError>;
 
-    /// Hands over the live masters at sites that are down for the DNS services that follow a cluster, to the site that
-    /// now serves those services. A master stays if no replica there keeps up with it, or if automatic failover is off.
+    /// Moves a cluster's healthy masters after its application: if the associated DNS services are down at a master's
+    /// site, hands that master over to the site that now serves them. A master stays if that site has no up-to-date
+    /// replica, or if automatic failover is off.
     async fn join_followers(&self, cluster: &str, followers: &Followers) -> Handovers;
 }

@@ -88,7 +88,8 @@ pub enum LossRule {
     Follow,
     /// Portolan reports the loss as a problem, and waits for a person to order a move to another instance.
     Ask,
-    /// Portolan makes another instance of the site resource active, if the plugin can fence the lost instance.
+    /// When the active server of a resource (such as a database) is lost, Portolan promotes a standby automatically,
+    /// provided that the plugin can fence the lost server.
     Automatic,
 }
 
@@ -100,7 +101,8 @@ pub struct InstancePlace {
     /// The site of the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The address that DNS records hold while the instance is active.
+    /// The IP address of this server of the resource (such as a database). DNS services that point to the resource
+    /// publish it while this server is the active one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
 }

@@ -35,13 +35,14 @@ pub enum InstanceRole {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceInstance")]
 pub struct Instance {
-    /// The name of the instance, as the plugin reports it.
+    /// The name of this server of the resource (such as a database), as the resource's plugin reports it.
     pub name: String,
     /// The site of the instance, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The address that DNS records may hold. It is the address in the resource's `placement`, or else the one that the
-    /// plugin reports, provided that it belongs to a site or a granted host.
+    /// The IP address to publish in DNS for this server. An address that the operator has set in `placement` takes
+    /// precedence. An address reported by the plugin is used only if it belongs to a site or to one of the resource's
+    /// allowed `hosts`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// Whether the instance is active or a standby.
@@ -122,7 +123,8 @@ pub struct ResourceState {
     /// When the plugin was last asked to move the site resource, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
-    /// When another instance was last seen to become active. Milliseconds since 1970. From feature level 4.
+    /// When the resource (such as a database) was last seen to switch to another primary server, in milliseconds
+    /// since 1970. From feature level 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
     /// The instance to which the site resource moves back when its evacuated site returns.
@@ -152,7 +154,7 @@ pub struct MoveOrder {
 pub struct Home {
     /// The evacuated site.
     pub site: String,
-    /// The name of the instance that was active there.
+    /// The name of the resource's instance (such as a database server) that was active before its site was evacuated.
     pub instance: String,
 }
 
@@ -166,7 +168,8 @@ pub enum SiteEvent {
     Failover,
     /// An instance has failed or recovered.
     Health,
-    /// A move of the site resource to another instance was ordered, or has failed.
+    /// An event about a request to switch a resource (such as a database) to another server: the request was made, or
+    /// it failed.
     Order,
     /// A hook was called.
     Hook,
@@ -180,7 +183,7 @@ impl std::fmt::Display for SiteEvent {
     }
 }
 
-/// The operator's hooks that have been called for a site's loss, since the site went down.
+/// Tracks one outage of a site: when it began, and which of the operator's hooks have been called for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LossRecord {
     /// Since when the site is down, in milliseconds since 1970.

@@ -37,8 +37,8 @@ pub enum StepKind {
     Check,
     /// Moves the DNS lines to their new sites.
     MoveLines,
-    /// Waits until the name servers give the new answers. In the phase `data`, it waits for the answers of services
-    /// that follow a cluster's masters.
+    /// Waits until the name servers serve the records that the plan has changed. In the phase that moves databases
+    /// (`data`), these are the records of services that follow a cluster's masters.
     VerifyAnswers,
     /// Waits until resolvers have dropped the old answers.
     WaitTtl,
@@ -52,7 +52,8 @@ pub enum StepKind {
     Call,
     /// Waits for a person's approval.
     Approval,
-    /// Has the plugin of a site resource make another instance active, and waits until that is observed.
+    /// Switches a plugin-managed resource, such as a database, to another server, and waits until that server is seen
+    /// to be active.
     MoveResource,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::evidence::{Grounds, Proof};
 use crate::ports::ClusterName;
 
-/// A test that a member runs to prove a dependency of a forecast.
+/// A live test of one precondition for failover, such as whether a replica or a DNS provider is reachable.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Trial {
@@ -29,7 +29,7 @@ pub enum Trial {
         revision: u64,
         /// One of the provider's zones.
         zone: String,
-        /// The name of a service in that zone.
+        /// The DNS name of a service, which the test reads at the DNS provider.
         name: String,
     },
     /// Has the plugin observe a site resource, and checks that an instance answers.
@@ -41,19 +41,20 @@ pub enum Trial {
     },
     /// Runs the health check with this id.
     Check(String),
-    /// Runs one site's health check against an address of another site, which has no check.
+    /// Tests a standby site that has no health check of its own, by running another site's check against its address.
     Unchecked {
         /// The site without a check.
         site: String,
         address: IpAddr,
-        /// The site whose check is borrowed, if any site has a suitable one.
+        /// The site whose health check is run against the site that has none. `None` if no site has a usable check.
         like: Option<String>,
     },
     /// Requests the same pages from a standby server and from the active server, and compares the responses.
     Visit(ServerPair),
     /// Queries a name server for a zone, or connects to a Sentinel port.
     Port {
-        /// The member that listens on the port. Its own test of that port does not count.
+        /// The member that listens on the port under test. Only other members can test it, because a local connection
+        /// proves nothing about the network.
         owner: Option<MemberId>,
         address: String,
         zone: Option<String>,
@@ -64,12 +65,13 @@ pub enum Trial {
         /// The address of the replica.
         node: String,
     },
-    /// Rehearses the commands of a failover on the nodes.
+    /// A dry run that tests whether the database nodes would accept the commands of a failover.
     Commands {
         cluster: ClusterName,
         /// The addresses of the nodes.
         nodes: Vec<String>,
-        /// Whether the member would have to start the failover automatically.
+        /// Whether the failover under test is an automatic one. If so, the test fails when automatic failover is
+        /// switched off on the testing member.
         is_automatic: bool,
     },
     /// Checks that a replica receives its master's writes.
@@ -78,12 +80,14 @@ pub enum Trial {
         /// The address of the replica.
         node: String,
     },
-    /// Compares a replica with its master.
+    /// Tests whether a replica could replace its master, by comparing their settings, users, modules, release and
+    /// capacity.
     Equality {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
-        /// Whether the replica was the master before the evacuation. If so, only a lack of room counts against it.
+        /// Whether the replica was the master before its site's evacuation. If so, the comparison with the current
+        /// master fails only for insufficient capacity.
         is_returning: bool,
     },
 }
@@ -131,13 +135,13 @@ impl Trial {
 pub enum Effort {
     /// Tests only the dependencies that have no recent evidence.
     Routine,
-    /// Tests all dependencies afresh except DNS providers, as far as that is quick.
+    /// Reruns the quick failover readiness tests instead of using cached results, except those of DNS providers.
     Afresh,
-    /// Tests DNS providers too, including a write.
+    /// Reruns all failover readiness tests, including writing a test record at the DNS providers.
     Full,
 }
 
-/// The outcome of one of a forecast's tests at one member.
+/// The result of one failover readiness test, as run by one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Whether the test has proven the dependency, has failed, or has shown neither.
@@ -148,7 +152,8 @@ pub struct Finding {
     pub reason: Message,
     /// How long ago the trial was run. `None` if it was not run.
     pub age_ms: Option<u64>,
-    /// The kind of evidence behind the result. Left out if it is the usual kind for this test.
+    /// Whether the result was stated by the operator, read from a setting, or tested. If left out, the default for this
+    /// type of test applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
     /// Whether the member gives no result because it has no way to run the test.

@@ -79,7 +79,8 @@ pub struct Readiness {
     pub site: String,
     /// The number of things that would not recover, or are not proven to.
     pub count: usize,
-    /// The first ten things that would not recover from the site's loss, or are not proven to.
+    /// The first ten risks of losing the site. Each names a service, shard or other component that would not recover,
+    /// or whose recovery is unverified.
     pub risks: Vec<Risk>,
     /// Since when the site has been safe to lose, or unsafe to lose, in milliseconds since 1970.
     pub since_ms: u64,
@@ -149,6 +150,6 @@ pub struct SitesStatus {
     pub down_resources: Vec<(String, Alarm)>,
     /// The site resources (such as databases) that have a problem other than an outage, by name.
     pub degraded_resources: Vec<(String, Alarm)>,
-    /// The hooks that have run for the sites that are down.
+    /// For each site that is down: its name, and a record of the hooks that were called for that outage.
     pub losses: Vec<(String, LossRecord)>,
 }

@@ -63,7 +63,7 @@ struct Alarm {
     /// Whether the problem still exists.
     open: bool,
     told: Reported,
-    /// When a message last arrived. All times are milliseconds since 1970.
+    /// When a message about this alarm was last delivered to the webhook, in milliseconds since 1970.
     told_ms: u64,
     /// The number of failed deliveries in a row.
     failures: u32,

@@ -95,7 +95,8 @@ impl NotifierBinding {
         self.fingerprint(&json!([digest, self.settings, self.hosts, self.access, secrets]))
     }
 
-    /// A hash of the plugin's name, the credentials and `more`.
+    /// A hash for detecting configuration changes. It covers the plugin's name, the credentials, and any further
+    /// settings that the caller passes in `more`.
     pub(crate) fn fingerprint(&self, more: &Value) -> [u8; 32] {
         let mut hash = Sha256::new_with_prefix(json!([self.plugin, more]).to_string());
         for (name, value) in &self.credentials {

@@ -16,8 +16,8 @@ const LONGEST: usize = 3_000;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Grouping {
     Alone,
-    /// Several alarms share one message of at most this many bytes. The alarms are listed with their summaries until
-    /// half of that size is used, and the rest only by the names of the affected things.
+    /// Combines several alarms into one message of at most this many bytes. The first half of the space lists alarms
+    /// with their summaries. Further alarms are listed by subject only.
     Together(usize),
 }
 

@@ -41,7 +41,8 @@ pub struct Alert {
     pub context: Context,
 }
 
-/// The additional content of a message, with its language and time zone.
+/// The data that an alert message needs besides the alarm itself: group name, console link, incident details, language
+/// and time zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Context {
     /// The name of the group.

@@ -29,7 +29,7 @@ impl Pace {
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let limit = match webhook.format {
             WebhookFormat::Generic | WebhookFormat::Heartbeat => None,
-            // Mail services block senders that send too much.
+            // Limit the rate of emails too, because mail services block senders that send too much.
             WebhookFormat::Email => Some((5, Duration::from_secs(12))),
             // Slack allows one message a second.
             WebhookFormat::Slack => Some((1, Duration::from_secs(1))),

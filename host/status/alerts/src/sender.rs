@@ -229,8 +229,9 @@ impl Sender {
         match self.notifier(webhook).await {
             Ok(None) => Digest::of(due, room(Pace::of(webhook))),
             Ok(Some(notifier)) => notifier.digests(due, room(notifier.pace).unwrap_or(usize::MAX)),
-            // The plugin is unavailable, so its limits are unknown. Return one message with one alarm, which fits any
-            // limit. Delivering it either reports the plugin's error or succeeds if the plugin has loaded by then.
+            // The notifier plugin is unavailable, so its message size limit is unknown. Send only the first due alarm,
+            // and leave the others for a later round. That attempt reports the plugin's error, or succeeds if the
+            // plugin has loaded by then.
             Err(_) => Vec::from_iter(due.into_iter().take(1).map(Digest::alone)),
         }
     }

@@ -371,7 +371,8 @@ impl Webhook {
         fields.into_iter().find(|it| it.1).map(|it| it.0)
     }
 
-    /// The first field of this webhook that release 0.3.0 cannot read, if any.
+    /// The name of the first setting of this webhook that members still running release 0.3.0 would not understand, if
+    /// any.
     pub fn field_after_0_3(&self) -> Option<&'static str> {
         let is_new =
             self.template.as_ref().is_some_and(|it| it.has_any(&["{headline}", "{severity}"]));

@@ -26,7 +26,8 @@ const LISTED: usize = 20;
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "AvailabilityKind")]
 pub enum SubjectKind {
-    /// A service is down while a client can get the address of a dead server, also from a cache.
+    /// A DNS service. It counts as down while name servers or resolver caches can give clients the address of a dead
+    /// server.
     Service,
     /// A site is down while its health check fails.
     Site,
@@ -73,7 +74,8 @@ impl Condition {
 /// The changes of availability of one service, site, line or shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
-    /// The display name of the site, service, line or shard, if that differs from the name in its key.
+    /// The display name of the site, service, line or shard, if it differs from the name under which this history is
+    /// stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) label: Option<String>,
     /// The changes as space-separated numbers, newest first, so that the last days can be read without the rest. Each

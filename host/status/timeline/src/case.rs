@@ -47,10 +47,10 @@ pub struct Case {
     pub incident: Incident,
     /// Where the incident is: the site, in lower case, or else the host.
     pub place: String,
-    /// The pairs of problem kind and affected thing under which webhooks were told of the incident, the current one
-    /// last. The pair changes when a deeper cause is found.
+    /// The alarm identities (kind and subject) that were used to report this incident to webhooks, oldest first. A new
+    /// one is added when a deeper root cause is found.
     pub announced_as: Vec<(TroubleKind, String)>,
-    /// How many times the incident was announced.
+    /// How many alerts about this incident have been issued for webhooks.
     pub announcements: u32,
     /// The incident's impact at its last announcement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,9 +64,9 @@ pub struct Case {
     /// The incident's current impact, and since when this leader has seen that severity.
     #[serde(skip)]
     present: (Effect, u64),
-    /// The clusters and shards that the incident involves, as `ns/c` and `ns/c shard 0`. The set also holds markers:
-    /// `stalled X` for a shard that took no writes, `inactive X` for a resource that was down, and `seen X` for an
-    /// event that must not trigger a second alert.
+    /// String tags for this incident. `ns/c` and `ns/c shard 0` name an involved cluster or shard. The prefix `stalled`
+    /// marks a shard that accepted no writes, `inactive` a resource that was down, and `seen` an event that has already
+    /// triggered an alert.
     pub(crate) parts: BTreeSet<String>,
     /// The time of the incident's oldest change that webhooks have not been told of yet.
     pub(crate) news_ms: Option<u64>,
@@ -75,8 +75,8 @@ pub struct Case {
     pub(crate) changed_ms: u64,
     /// When a failure has last ended.
     pub(crate) recovered_ms: u64,
-    /// For each move of a DNS line between sites: the time of the move's latest entry in the incident, and the number
-    /// of services that this entry counts. Used to merge further services into the entry.
+    /// For each move of a DNS line: when it was last logged in the incident, and for how many services. If more
+    /// services make the same move soon afterwards, that log entry's count is raised instead of adding another entry.
     moves: BTreeMap<String, (u64, usize)>,
 }
 
@@ -165,8 +165,8 @@ impl Case {
             (incident.cause, self.brief) = (bounded(message.clone()), None);
         }
         self.is_urgent |= !matches!(kind, NodeDown | MemberSilent);
-        // Thousands of services may fail at one site, so only the first failed service triggers an alert. Later ones
-        // trigger an alert only when they affect clients.
+        // Treat all failed services of an incident as one event, because thousands may fail at one site. Only the first
+        // triggers an alert here. A rise in the impact on clients triggers its own alert.
         let which = if *kind == ServiceDown { "" } else { subject };
         if !is_expected {
             self.tell_once(&format!("{} {which}", kind.name()), now_ms);
@@ -218,7 +218,8 @@ impl Case {
         before != (*services, known.len())
     }
 
-    /// The clusters and the site resources that have taken no writes at some time during the incident.
+    /// The names of the Redis clusters and plugin-managed databases that were unable to accept writes at some point in
+    /// this incident.
     pub fn databases(&self) -> BTreeSet<&str> {
         let marked = self
             .parts
@@ -227,8 +228,8 @@ impl Case {
         marked.filter_map(|it| it.split(' ').next()).collect()
     }
 
-    /// Records the incident's current impact. A lasting rise or fall of the severity since the last announcement
-    /// triggers a new one.
+    /// Updates the incident's current impact on users. If its severity stays different from that in the last alert for
+    /// long enough, another alert is triggered.
     pub(crate) fn feel(&mut self, effect: Effect, now_ms: u64) {
         let severity = effect.severity;
         let since_ms = if severity == self.present.0.severity { self.present.1 } else { now_ms };
@@ -257,8 +258,8 @@ impl Case {
         }
     }
 
-    /// A copy without the fields that were added in version 4 of the stored format (feature level 4), for groups with
-    /// older members.
+    /// A copy of this incident record in the older storage format (feature level 3), without the newer fields. It is
+    /// used until all members are upgraded.
     pub(crate) fn at_level_3(&self) -> Self {
         let incident = Incident {
             headline: None,
@@ -270,9 +271,8 @@ impl Case {
         Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
-    /// Records in the incident that a DNS line has moved to other sites. The services of one move arrive in batches,
-    /// which are merged into one entry. Only a move away from the failed site triggers an alert, because the incident's
-    /// closing message reports the move back.
+    /// Logs in the incident that a DNS line has moved to other sites. Repeated calls for the same move are merged into
+    /// one log entry. A move away from the failed site triggers an alert, and the move back does not.
     pub(crate) fn move_line(&mut self, moved: &LineMove, now_ms: u64) {
         let key = LineMove { services: 0, ..moved.clone() }.text().to_string();
         let (mut at_ms, mut all) = (now_ms, moved.clone());
@@ -304,8 +304,8 @@ impl Case {
     }
 
     fn is_quiet(&self, now_ms: u64) -> bool {
-        // Critical severity must last for `QUIET_MS`, so that a failover in progress is not announced as a total
-        // outage.
+        // Delay a critical alert until the severity has been critical for `QUIET_MS`, so that a failover in progress is
+        // not reported as a total outage.
         let (effect, since_ms) = &self.present;
         now_ms.abs_diff(self.changed_ms) >= QUIET_MS
             && (effect.severity < Severity::Critical || now_ms.abs_diff(*since_ms) >= QUIET_MS)

@@ -17,13 +17,13 @@ const MAX_TEXT: usize = 1_000;
 pub enum EntryKind {
     /// An incident has begun or ended.
     Incident,
-    /// The health or the addresses of a site, or of a service there.
+    /// The timeline entry is about a change in the health or the addresses of a site, or of a service at a site.
     Site,
     /// A change of the sites that serve an ISP line in DNS.
     Line,
     /// The records of a zone.
     Record,
-    /// A cluster, a replica set or a site resource.
+    /// The timeline entry is about a Redis cluster, a replica set or a plugin-managed resource.
     Database,
     /// The group and its members.
     Member,

@@ -31,7 +31,8 @@ pub(crate) fn entry(entry: &Entry) -> String {
     format!("{}-{:010}", entries_at(entry.at_ms), entry.number)
 }
 
-/// A key that sorts after all entries before `at_ms`, and before all other entries.
+/// The boundary key for a range scan by time. Entries older than `at_ms` sort before it, and entries from `at_ms` on
+/// sort after it.
 pub(crate) fn entries_at(at_ms: u64) -> String {
     format!("{ENTRIES}{:013}", at_ms.min(9_999_999_999_999))
 }

@@ -48,7 +48,7 @@ pub(crate) struct Head {
     last_incident: u64,
     /// When anything was last recorded in the timeline.
     pub(crate) written_ms: u64,
-    /// The members as last recorded in the timeline, each with whether it votes.
+    /// The Raft membership when the timeline last recorded it: each member's ID, and whether that member is a voter.
     members: BTreeMap<MemberId, bool>,
     notices: Vec<Notice>,
 }
@@ -58,8 +58,8 @@ impl Document for Head {}
 /// How far an event log, such as a cluster's, has been copied into the timeline.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Copied {
-    /// The revision at which the source journal was created. A journal that is created again under the same name is
-    /// copied from its start.
+    /// The store revision at which the event log that is being copied into the timeline was created. If this changes,
+    /// the log was recreated, and copying restarts from its beginning.
     created: Revision,
     position: u64,
 }
@@ -68,14 +68,16 @@ impl Document for Copied {}
 
 /// The leader's in-memory copy of the timeline, with its pending writes. After a failed write, it must be loaded again.
 pub struct Ledger {
-    /// A snapshot of the store, which does not include the ledger's pending writes.
+    /// The snapshot of the Raft store from which stored timeline data is read. It does not include the timeline changes
+    /// that are still waiting to be written.
     state: State,
-    /// The timestamp for new records. It is never before `clock_ms`, and goes back only when `rewind` corrects records
-    /// that a wrong clock has put into the future.
+    /// The timestamp for new timeline records. It follows the system clock, but does not go back when that clock does.
+    /// Only a repair of future-dated records lowers it.
     now_ms: u64,
     clock_ms: u64,
     head: Head,
-    /// The number of the newest entry when this leader last counted the entries for retention.
+    /// The ID of the newest timeline entry at the last check of the limit on the number of entries. It decides when the
+    /// next check is due.
     counted_entry: u64,
     /// The incidents that are open or recent.
     cases: BTreeMap<u64, Case>,
@@ -197,7 +199,8 @@ impl Ledger {
         self.writes.push((key, Some(encode(document))));
     }
 
-    /// The transactions that store all changes, in order; none if nothing has changed. Each must be [`guarded`](Self::guarded).
+    /// Returns the transactions that store all pending timeline changes, in order. Pass each through
+    /// [`guarded`](Self::guarded) before committing it, so that it fails if another leader has written.
     pub fn take_writes(&mut self) -> Vec<Txn> {
         let cases = std::mem::take(&mut self.changed_cases);
         let histories = std::mem::take(&mut self.changed_histories);
@@ -237,8 +240,8 @@ impl Ledger {
         txns
     }
 
-    /// The revision to compare in the first transaction of the next writes, so that it fails if another leader has
-    /// written. The following transactions compare the revision that the first one creates.
+    /// The store revision of the timeline's last write, for a compare-and-set that detects writes by another leader.
+    /// Use it for the first transaction of a batch. Later transactions use the revision that the first creates.
     pub fn revision(&self) -> Revision {
         self.state.modified(SPACE, keys::HEAD)
     }

@@ -76,7 +76,7 @@ pub struct IncidentPage {
     pub earlier: Option<u64>,
 }
 
-/// Whose availability is wanted.
+/// Selects the services, sites, lines and shards to include in an availability report.
 pub struct AvailabilityFilter<'a> {
     pub kind: Option<SubjectKind>,
     /// Text that the name of the service, site, line or shard must contain, ignoring case.

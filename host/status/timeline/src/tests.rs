@@ -171,7 +171,7 @@ async fn pages_list_each_entry_once_and_the_oldest_are_dropped_at_the_limit() {
         }
     }
     leader.step(0).await;
-    // A new leader counts the entries at its first write.
+    // Simulate a change of leader to trigger pruning: a new leader enforces the limit on entries at its first write.
     leader.is_replaced();
     leader.ledger.add_gap(leader.now_ms);
     leader.step(0).await;

@@ -43,8 +43,8 @@ pub(crate) fn silence_group(
     members
 }
 
-/// Removes the "drained" notices of nodes at the evacuated site. The site has its own notice, and the nodes resume when
-/// the site returns.
+/// Removes from `troubles` the "node is drained" entries for nodes at the evacuated site. That is expected during an
+/// evacuation, which is reported separately.
 pub(crate) fn silence_nodes(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,

@@ -62,9 +62,9 @@ pub struct Domains {
     pub steering: Arc<Steering>,
     /// Sharded clusters.
     pub shards: Arc<Shards>,
-    /// Evacuations, risks and resources of whole sites.
+    /// The subsystem that manages sites, which supplies the status of evacuations, risks and resources.
     pub sites: Arc<Sites>,
-    /// This member's data directory.
+    /// The path of this member's data directory, where status monitoring keeps its local files.
     pub data: PathBuf,
     /// The operator's certificate that clients see.
     pub api_certificate: ApiCertificate,
@@ -212,9 +212,9 @@ impl StatusMonitor {
         }
     }
 
-    /// The problems that a Raft follower counts in its Prometheus gauges. A follower at an evacuated site omits its own
-    /// outage, because when cut off it cannot tell whether the group still has a quorum. The other members report that
-    /// outage if it matters.
+    /// The problems that a Raft follower exports as Prometheus gauges. A follower at an evacuated site does not report
+    /// being cut off from the group, because that is expected during maintenance. The other members report it if the
+    /// quorum is affected.
     async fn own_troubles(&self) -> Vec<Trouble> {
         let mut troubles = group::own(&Report::own(&self.domains).await);
         if let (Some(sites), _) =

@@ -195,8 +195,8 @@ mod tests {
         assert_eq!(fired["subject"], "shop at sh");
         assert_eq!(notify(&[], None).await, [1, 1]);
 
-        // Passing `None` as the list of persistent problems means "unknown": alarms outside DNS steering then neither
-        // fire nor resolve.
+        // Below, `None` as the second argument means that the list of non-DNS problems, such as a full disk, is
+        // unknown. Their alarms must then neither fire nor resolve.
         let disk = Trouble::new(TroubleKind::Disk, 2, "member 2 cannot write".into()).since(5);
         let all = json!({"url": hook.url(), "allow_private": true});
         webhooks.put("all", all, None).await.unwrap();

@@ -14,8 +14,8 @@ pub(crate) const LASTS_MS: u64 = 15_000;
 /// and begun again.
 const REMEMBERED_MS: u64 = 30_000;
 
-/// Whether problems of this kind have already passed a confirmation delay, in DNS steering or in `site_alarms`.
-/// Webhooks get such troubles without a further delay.
+/// Whether problems of this kind are already debounced by the code that detects them, as DNS and site problems are.
+/// They are sent to webhooks without a further delay.
 pub(crate) fn is_confirmed(kind: &str) -> bool {
     TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
 }

@@ -53,8 +53,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const REST_FACTOR: u32 = 3;
 /// The leader stops recording the timeline when no majority has answered it for this many milliseconds.
 const QUORUM_MS: u64 = 3_000;
-/// A leader change of up to this many milliseconds leaves no gap in the timeline, because the voters' health checks
-/// cover it.
+/// A period without a leader of up to this many milliseconds is not marked as a gap in monitoring, because the voters
+/// keep running health checks meanwhile.
 const BRIDGED_MS: u64 = 5_000;
 /// How long the webhook notifier waits for the next update of the timeline.
 const STEP_WITHIN: Duration = Duration::from_secs(10);
@@ -107,7 +107,7 @@ impl Recorder {
     /// it.
     pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
         let last = self.presence.last(member);
-        // After a restart, keep reporting the unobserved period until the leader's first recording step has stored it
+        // After a restart, keep reporting the time during which monitoring was down until a leader has stored that gap
         // in the timeline.
         let observes = last.leader.is_some() && leads_with_quorum(member);
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
@@ -175,8 +175,8 @@ impl Recorder {
                 recording = None;
             }
             if recording.is_none() {
-                // The timeline is not being recorded, so publish an empty summary of incidents. Webhooks then get each
-                // trouble separately.
+                // No incidents are available, because the timeline is not being recorded. Publish an empty list, so that
+                // the notifier sends each problem as its own alarm instead of waiting for an incident.
                 self.bulletin.send_replace((began, Arc::default()));
             }
             sleep(INTERVAL.max(took * REST_FACTOR)).await;
@@ -227,8 +227,8 @@ impl Recorder {
         if !is_bridged && ledger.written_ms() > 0 {
             ledger.add_gap(until_ms);
         }
-        // If the group was only briefly without a leader, assume that the failures found now began at the start of that
-        // period.
+        // Nothing was monitored while the group had no leader. If that gap was short, date the failures found now to
+        // its start, because they probably caused the change of leader.
         let blind_ms =
             if ledger.now_ms() - until_ms <= SHORT_GAP_MS { until_ms } else { ledger.now_ms() };
         let mut services = Services::default();
@@ -256,8 +256,8 @@ impl Recording {
     async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
         let passing_ms = self.sites.look(ledger, &domains.steering, &snapshot);
-        // Read the shards' probe results after the store, so that the node failure behind each stored cluster event is
-        // already known.
+        // Read the probe results after the store snapshot, not before. A probe detects a node's failure before the
+        // failover is stored, so every stored failover then has its cause available.
         let mut stalls = self.shards.look(ledger, domains);
         stalls.extend(self.resources.look(ledger, &domains.member).await);
         self.members.look(ledger, domains).await;

@@ -19,7 +19,8 @@ const READ_WITHIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct SiteAlarm {
     pub(crate) trouble: Trouble,
-    /// The last store revision at which the site's problem existed. It is not sent to webhooks that were added later.
+    /// The last store revision at which the site's problem existed. Webhooks that were created after this revision are
+    /// not alerted about the problem.
     pub(crate) until: Revision,
     /// Everything that would not recover from the loss of the site that this alarm is about. `None` if the site has
     /// more such risks than the status lists.
@@ -29,8 +30,8 @@ pub(crate) struct SiteAlarm {
 /// The problems and notices of whole sites that are due to be sent to webhooks. `None` if they cannot be read.
 pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
     let reading = async {
-        // Read the sites' status before their move plans, so that a plan that ends in between appears in at least one
-        // of them.
+        // Read the sites' status first and the finished evacuation plans second. In the reverse order, a plan that
+        // finishes between the two reads would be missed by both.
         let status = sites.status().await.ok()?;
         let plans = sites.plans.latest().await.ok()?;
         Some(due(&status, &plans, now_ms()))

@@ -98,8 +98,8 @@ impl Webhooks {
         self.put_for(name, body, expected, None).await
     }
 
-    /// Creates or replaces a webhook like `put`, but checks it against the given plugin `version` instead of the
-    /// running one.
+    /// Creates or replaces a webhook like `put`. The webhook's settings are validated by the given `version` of its
+    /// notifier plugin instead of the running version.
     pub async fn put_for(
         &self,
         name: &str,

@@ -39,7 +39,8 @@ impl Asked {
         }
     }
 
-    /// The control message that makes this address the source of a datagram, and a buffer of exactly its size.
+    /// Returns the `sendmsg` control message that sets this address as a reply's source, and a buffer for encoding that
+    /// control message.
     fn as_sender(&self) -> (ControlMessage<'_>, Vec<u8>) {
         match self {
             Self::V4(info) => (ControlMessage::Ipv4PacketInfo(info), cmsg_space!(in_pktinfo)),

@@ -80,8 +80,8 @@ fn types_at(
                 types.retain(|rtype| matches!(rtype, NS | DS));
                 return (Denied::Delegation, types);
             }
-            // If the CNAME is only on other lines, list A and AAAA in its place: validators reject a denial whose NSEC
-            // record lists a CNAME.
+            // If this name has a CNAME only for clients on other ISP lines, put A and AAAA instead of CNAME in the NSEC
+            // type bitmap. Validators reject a negative answer whose bitmap has CNAME.
             if types.contains(&CNAME) && node.get(question.line, CNAME).is_none() {
                 types.retain(|rtype| *rtype != CNAME);
                 types.extend([A, AAAA]);

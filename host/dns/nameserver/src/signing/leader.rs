@@ -73,8 +73,8 @@ impl ZoneSigning {
         if due.is_empty() {
             return Ok(());
         }
-        // Ask the members whether they can sign only after reading the zones' DNSSEC keys, so that any member that
-        // responds has at least these keys.
+        // Read the zones' DNSSEC keys first, and only then ask the members whether they can sign. That way no member's
+        // answer is older than the keys that were read.
         let members = self.ask_members().await;
         for some in due.chunks(AT_ONCE) {
             let steps = some.iter().map(|(zone, keys)| self.step(zone, keys, &members));

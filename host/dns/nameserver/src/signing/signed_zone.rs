@@ -34,8 +34,9 @@ impl SignedZone {
         let mut ours = self.keys.records(&self.name, rtype)?;
         let theirs = apex.and_then(|it| it.get(&LineCode::default_line(), rtype));
         let theirs = theirs.map_or_else(Vec::new, |it| it.all(&Name::root()));
-        // If another DNS provider signs the zone too, withhold Portolan's CDS and CDNSKEY records when they are the
-        // only ones or request deletion. They must not cause the parent to remove the other provider's DS record.
+        // If another DNS provider also signs the zone, omit Portolan's CDS and CDNSKEY records in two cases: the other
+        // provider has none, or Portolan is turning DNSSEC off. Otherwise the parent zone would remove the other
+        // provider's DS record.
         if rtype != RecordType::DNSKEY
             && apex.is_some_and(|it| it.has(RecordType::DNSKEY))
             && (theirs.is_empty() || self.keys.is_ending())
@@ -47,7 +48,8 @@ impl SignedZone {
         Some(ours)
     }
 
-    /// The signer with which a response is signed later. `None` if this member cannot decrypt the keys.
+    /// Returns the DNSSEC signer to attach to a response that is not signed yet. `None` if this member cannot decrypt
+    /// the zone's keys.
     pub(crate) fn unsigned(&self, keys: &ServerKeys) -> Option<Unsigned> {
         let signer = match self.signer.get() {
             Some(signer) => signer,

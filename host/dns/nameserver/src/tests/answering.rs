@@ -91,7 +91,7 @@ fn existing_records_are_answered() {
         ("www.example.com. A", &["www.example.com. 300 A 192.0.2.80"]),
         // The answer repeats the name in the client's spelling.
         ("WwW.eXample.com. A", &["WwW.eXample.com. 300 A 192.0.2.80"]),
-        // A wildcard matches names at any depth, and itself.
+        // A wildcard record answers for subdomains at any depth, and for a query of the literal name with `*`.
         ("q.wild.example.com. A", &["q.wild.example.com. 300 A 192.0.2.7"]),
         ("q.r.wild.example.com. A", &["q.r.wild.example.com. 300 A 192.0.2.7"]),
         ("*.wild.example.com. A", &["*.wild.example.com. 300 A 192.0.2.7"]),

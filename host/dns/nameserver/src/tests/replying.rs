@@ -101,7 +101,7 @@ fn client_subnet_decides_the_line_or_else_the_source_address() {
         ("www.example.com.", "192.0.2.0", 24, "192.0.2.80", 1),
         ("www.example.com.", "2001:db8::", 48, "192.0.2.81", 32),
         ("plain.example.com.", "10.1.2.0", 24, "192.0.2.82", 0),
-        // An IPv4 address in IPv6 notation keeps its family.
+        // An IPv4-mapped IPv6 client subnet is echoed as IPv6 in the response.
         ("www.example.com.", "::ffff:10.1.2.0", 120, "192.0.2.81", 104),
         // The resolver withholds the client's address, so the source address counts.
         ("www.example.com.", "0.0.0.0", 0, "192.0.2.81", 0),

@@ -237,8 +237,8 @@ impl Simulator {
 
     fn check_peace(&mut self) {
         let whole = (0..self.sites.len()).all(|at| self.quorum(at) == Quorum::Whole);
-        // Once all voters are back, each site must have removed its own heartbeat. Texts that the simulated attacker
-        // wrote do not count.
+        // With all voters back, heartbeats are not needed, so each site must have deleted its heartbeat TXT record.
+        // Ignore records forged by the simulated attacker.
         let left = self.provider.own_writes.iter().enumerate();
         let left = left.filter(|(at, (_, texts))| {
             let stands = self.provider.values[*at].now();

@@ -16,11 +16,10 @@ pub(crate) struct InvariantChecker {
     holder: Vec<Option<usize>>,
     /// When any site last had the exclusive right to serve each line.
     held: Vec<Option<u64>>,
-    /// For each site, since when it has been continuously well: up, serving and able to reach the provider, while no
-    /// member has a quorum.
+    /// For each site, the time since which all of this has been true: the site is up, its service works, it reaches the
+    /// DNS provider, and the group has no quorum.
     good_since: Vec<Option<u64>>,
-    /// For each observing site and each other site, the last time at which the observer did not find that site's
-    /// service up.
+    /// `unseen[a][b]` is the last time at which site `a` saw the service of site `b` as down or unknown.
     unseen: Vec<Vec<u64>>,
     /// The site that each DNS line's record pointed to at the last check.
     pointed: Vec<usize>,
@@ -146,8 +145,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a site does not take over a line whose regular site had renewed its heartbeat before the read that
-    /// led to the takeover.
+    /// Checks that a takeover of a DNS line was justified: the site `taker` must not have been able to see that `home`,
+    /// the line's usual site, was alive.
     #[allow(clippy::too_many_arguments, reason = "a snapshot of the world")]
     fn check_taking(
         &mut self,
@@ -166,8 +165,8 @@ impl InvariantChecker {
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();
-        // The takeover is wrong if the line's regular site had a heartbeat that the taking site's last read could see,
-        // and that was younger than three intervals of the fastest clock.
+        // Fail if the line's usual site had written a heartbeat that was both visible and fresh when the taking site
+        // last read the zone. Fresh means under 2.5 intervals old, which is 3 intervals on the fastest allowed clock.
         let readable = written + setup.settle < site.asked;
         let young = written + INTERVAL * 5 / 2 > site.asked;
         if stands && readable && young {

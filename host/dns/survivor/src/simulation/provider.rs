@@ -55,7 +55,8 @@ pub(crate) enum Write {
     Value {
         site: usize,
         texts: Vec<String>,
-        /// Whether the site itself sent the write, and not an attacker.
+        /// Whether this simulated heartbeat write comes from the site itself. False for a forged or replayed write that
+        /// the test injects.
         own: bool,
     },
     /// Record changes. Each is a DNS line, the site that its record is expected to point to, and the site to point it

@@ -81,7 +81,7 @@ pub(crate) struct Simulator {
     queue: BTreeMap<(u64, u64), Event>,
     count: u64,
     pub(crate) flaw: Option<Flaw>,
-    /// The factor by which calls and reads may exceed the times that the protocol assumes.
+    /// How many times slower the simulated DNS provider may be than the maximum latency that survivor mode assumes.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<SurvivorAction>,
     /// How long it takes the simulated group to store the actions that a site took while there was no quorum.

@@ -173,8 +173,9 @@ impl Resources<'_> {
         self.view(put(store, &given.name, if_match, make).await?).await
     }
 
-    /// Checks that the site resources that must move before this one (`after`) exist and form no cycle. Desired-state
-    /// files may name a resource that they define later.
+    /// Checks the `after` list of a resource, which names the resources that must move before it. They must form no
+    /// cycle, and must exist. Desired-state files are exempt from the second rule, because they may define a resource
+    /// later.
     async fn check_order(&self, given: &SiteResource) -> Result<(), SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Linearizable).await?;
         let others =
@@ -244,7 +245,8 @@ impl Resources<'_> {
         self.show(name).await
     }
 
-    /// For each site resource, the name of the plugin that it uses and a phrase that names the resource.
+    /// Lists the plugins that site resources use, as pairs of the plugin's name and a description of the resource for
+    /// messages.
     pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
         Ok(all

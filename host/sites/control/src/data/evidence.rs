@@ -105,8 +105,8 @@ pub(crate) fn add(
         }
         evidence.needs.push(commands(subject, nodes));
     }
-    // All other Kvrocks nodes must accept commands too: they redirect clients to the old master until they are told of
-    // the new one.
+    // Kvrocks has no gossip, so also test that the nodes of the other shards accept topology updates. Without an
+    // update, they keep redirecting clients to the old master.
     if cluster.mode.is_sharded() && !cluster.uses_gossip() && !moves.is_empty() {
         let is_rehearsed = |index: usize| cluster.shards[index].nodes.len() > 1;
         let bystanders = cluster.nodes().filter(|(index, _)| {
@@ -196,8 +196,8 @@ fn of_disk(cluster: &str, node: &Node, room: DiskRoom) -> Finding {
     }
 }
 
-/// The result of one of a forecast's tests, according to a failover dry run. `None` if the dry run has no result for
-/// it.
+/// Looks up the result of one check (`trial`) in the report of a failover dry run. `None` if the dry run did not cover
+/// that check.
 fn judge(
     shards: &Shards,
     cluster: &Cluster,

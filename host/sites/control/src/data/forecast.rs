@@ -46,7 +46,8 @@ pub(crate) async fn forecast(
             quorum,
             afresh,
         ));
-        // A cluster that needs no probe completes at its first poll, even after the deadline.
+        // The timeout only affects clusters whose nodes must be probed first. For the others the future is ready at
+        // once, even if the time limit has passed.
         (cluster_ref, cluster, timeout_at(deadline, unconstrained(outlooks)).await)
     });
     let asked: Vec<_> = asked.collect();
@@ -103,8 +104,8 @@ async fn outlooks(
     }
 }
 
-/// Checks the forecast's assumption that the other nodes are outside `site`, and notes those with an address of that
-/// site or with no known site.
+/// Checks that the database nodes that are expected to survive the loss of `site` really are elsewhere. Adds a warning
+/// to the forecast for nodes that have an address of `site` or no known site.
 fn add_what_stays(
     forecast: &mut DataForecast,
     clusters: &SitedClusters,

@@ -65,8 +65,8 @@ pub(crate) async fn relocate(
     all
 }
 
-/// Converts the report of one cluster's master handovers into the write interruptions and errors that the site's move
-/// plan records.
+/// Converts the result of handing over one cluster's masters to the form that an evacuation plan stores: how long each
+/// shard's writes were paused, and the errors.
 pub(crate) fn handovers(
     cluster_ref: &ClusterRef,
     report: HandoverReport,

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::data::clusters::ClusterCache;
 
-/// The pause between two probes of a shard: at least the first duration, and at least the second times the number of
-/// watched shards.
+/// The minimum pause between two probes of a shard (200 ms), and the pause per watched shard (5 ms). The longer of the
+/// minimum and the total applies.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(5));
 /// The shortest write interruption that is reported, because probes are too rare to measure a shorter one. A master
 /// handover measures its own interruption.

@@ -28,8 +28,8 @@ impl Document for Runner {}
 pub(crate) struct Fence(Revision);
 
 impl Fence {
-    /// Records this member as the one that carries out site evacuations and returns. The key is read before leadership
-    /// is confirmed, so a former leader cannot overwrite its successor's record.
+    /// Stores this member as the one that runs site evacuations and returns. The write is a compare-and-set on a
+    /// revision read before confirming leadership, so it fails if a newer leader has stored itself since.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
         let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;

@@ -66,8 +66,8 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
     Ok(followers)
 }
 
-/// Moves a cluster's masters to the site of the DNS services that are set to follow them. Returns whether writes were
-/// stalled and a handover failed.
+/// Hands a cluster's masters over to the site to which its associated DNS services have failed over. Returns true if a
+/// handover failed and client writes were paused.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
     let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {

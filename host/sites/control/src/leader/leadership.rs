@@ -22,7 +22,8 @@ pub(super) async fn leave(
     let quorum = without(&member.view(), &all, members_at(&all, site), 0);
     if quorum.lost.contains(&leader) {
         let preferred = to.map(|to| members_at(&all, to)).unwrap_or_default();
-        // Prefer voters that have a site. A voter without one is only a tie-breaker, and may be too small to lead.
+        // Choose the new Raft leader, preferring voters that belong to a site. A voter without a site is only a
+        // tie-breaker, and may run on a weak machine.
         let best = quorum
             .left
             .iter()

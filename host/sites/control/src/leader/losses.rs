@@ -22,8 +22,8 @@ use crate::resources::states;
 use crate::sites::Sites;
 use crate::store::{EVENTS, LOSSES, SPACE};
 
-/// The operator's hook for a site's loss is called at most this many milliseconds after the loss, even if DNS lines or
-/// masters are still at the site.
+/// After a site is lost, its hooks wait for DNS lines and masters to fail over. This is the longest wait, in
+/// milliseconds.
 const LATEST_MS: u64 = 120_000;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 

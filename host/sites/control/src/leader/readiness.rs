@@ -79,9 +79,9 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     Ok(found)
 }
 
-/// The result to store for whether a site could be lost without an outage, or `None` for unknown. A new risk counts
-/// only once two evaluations in a row have found it, and the readiness is unknown in between. If only the numbers in
-/// the messages change, the stored value is kept.
+/// Debounces a site's readiness, which says whether the site could be lost without an outage. Returns the value to
+/// store. A safe site becomes unsafe only after two evaluations in a row find risks, and is unknown (`None`) in
+/// between. The stored value is kept if the risks are the same.
 fn settle(
     stored: Option<&Readiness>,
     last: Option<&Readiness>,

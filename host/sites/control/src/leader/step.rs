@@ -193,8 +193,8 @@ impl<'a> StepRun<'a> {
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
-        // Keep the forecast that the operator has seen, because the final report compares the outcome with it. Store
-        // the new one only if there is none, or if the old one had risks that have since cleared.
+        // Store the fresh forecast only if the plan has none yet, or if the stored forecast's risks have cleared.
+        // Otherwise keep the forecast that the operator saw, because the final report is compared with it.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }
@@ -217,7 +217,7 @@ impl<'a> StepRun<'a> {
         Ok(())
     }
 
-    /// How long resolvers may still send clients to the site, given the DNS changes made before and by its evacuation.
+    /// How much longer resolvers may cache DNS answers that point to the evacuated site. Zero for a site's return.
     async fn lingering(&self) -> Result<Duration, SitesError> {
         match self.plan.direction() {
             Direction::Evacuate => {

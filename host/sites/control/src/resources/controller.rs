@@ -36,8 +36,8 @@ const FIGURES_EVERY_MS: u64 = 30_000;
 /// How long a site resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
 /// move. It is also the pause before the next such order.
 pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
-/// For how many milliseconds a requested move of a site resource is retried while it has not got as far as asking the
-/// plugin to move. `MOVED_WITHIN_MS` limits the whole move.
+/// The time limit, in milliseconds, for starting a requested failover of a plugin-managed resource, such as a database.
+/// Attempts that fail before the plugin is called are retried until then.
 const ADMITTED_WITHIN_MS: u64 = 10_000;
 const MOVED_WITHIN_MS: u64 = 120_000;
 
@@ -153,8 +153,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
-    // Order no move if the site resource's own failover manager would replace the instance. A manager that is told
-    // which instance to promote skips its own checks of that instance's data.
+    // Do not order a failover if the database has its own failover manager that will replace the lost primary. Naming a
+    // standby to promote would make that manager skip its checks of the standby's data.
     let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
     let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
     if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
@@ -183,8 +183,8 @@ fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a 
     (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
 }
 
-/// Carries out a requested move of a site resource. If data may have been lost, returns the new active instance as it
-/// was before the move. A newer request ends this move.
+/// Carries out a requested switch of a resource, such as a database, to another instance. If data may have been lost,
+/// returns the promoted instance's state from before the switch. A newer request cancels the switch.
 async fn carry_out(
     sites: &Sites,
     name: &str,

@@ -22,7 +22,8 @@ use crate::store::SiteStore;
 /// The time limit for all plugins in one forecast, so that a hanging plugin cannot block it.
 const WITHIN: Duration = Duration::from_secs(12);
 const AT_ONCE: usize = 8;
-/// The most standby instances of a site resource that are assessed in search of one that is ready.
+/// The maximum number of standby servers to examine when looking for one that can take over a plugin-managed resource,
+/// such as a database.
 const CANDIDATES: usize = 4;
 
 /// The assumptions under which a forecast is made.
@@ -159,8 +160,9 @@ pub(super) fn cannot_fence() -> Message {
     )
 }
 
-/// Splits the topic of a plugin's check result into the bare topic and the kind of evidence. The suffix ` (stated)` or
-/// ` (read)` means that the plugin has not tested the claim.
+/// Parses the title of a check that a plugin reports, and returns the title without its suffix and how the result was
+/// obtained. The suffix ` (stated)` means declared by the operator, ` (read)` means read from a setting or status, and
+/// no suffix means tested.
 fn grounds_of(topic: &str) -> (&str, Grounds) {
     let mut marks = [(" (stated)", Grounds::Stated), (" (read)", Grounds::Read)].into_iter();
     marks
@@ -286,8 +288,8 @@ impl Outlook {
         Ok(())
     }
 
-    /// If the forecast relies on a site resource's instance being outside the lost or evacuated site, marks that as
-    /// unproven when the instance has no known site or has an address of that site.
+    /// Adds a warning to the forecast if a database instance must be outside the lost or evacuated site, but may not
+    /// be. That is the case if its site is unknown, or if its address belongs to that site.
     fn check_place(
         &mut self,
         name: &str,

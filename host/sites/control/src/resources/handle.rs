@@ -14,11 +14,11 @@ use portolan_site_model::{
 use portolan_types::{ToMessage as _, now_ms};
 use tokio::time::Instant;
 
-/// How long the leader's periodic forecasts reuse a plugin's assessment of whether a standby instance can take over.
+/// How long periodic checks cache a plugin's answer to whether a standby database server can take over.
 const REUSED: Duration = Duration::from_secs(15);
 
-/// The cache key of a plugin's assessment of whether a standby instance can take over: that instance, the lost site,
-/// and the lost instances.
+/// The cache key for asking a plugin whether a standby server can take over: the standby's name, the site assumed lost,
+/// and the servers assumed lost.
 type Question = (String, Option<String>, Vec<String>);
 
 pub(crate) struct Handle {
@@ -61,8 +61,8 @@ impl Handle {
         Ok(before.observed(Ok(self.observe(before, book).await?), now_ms()))
     }
 
-    /// Gives a reported instance its site and address. Only an address that the operator has configured is accepted, so
-    /// that a plugin cannot redirect the clients of a DNS name.
+    /// Adds the site and the address to a database instance that a plugin has reported. An address from the plugin is
+    /// used only if the operator has configured it too, so that a plugin cannot redirect DNS clients.
     fn place(
         &self,
         reported: wit::Instance,
@@ -105,7 +105,8 @@ impl Handle {
         }
     }
 
-    /// The plugin's assessment of whether `target` can become active without the lost site and instances.
+    /// Asks the plugin whether the standby `target` could take over if the site `lost_site` and the instances `lost`
+    /// were down.
     pub(crate) async fn assess(
         &self,
         target: &str,

@@ -20,13 +20,14 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(super) enum Terms {
     /// No data may be lost: the active instance hands over.
     Lossless,
-    /// The data that only the lost instance had may be lost, provided that this instance is fenced.
+    /// The active database instance has failed. Losing its unreplicated data is acceptable, provided that it is fenced.
     AfterLoss,
     /// Any data may be lost, because an operator has forced the move.
     Forced,
 }
 
-/// How far the move of a site resource to another instance has got, across its attempts.
+/// The state that is kept between attempts to switch a plugin-managed resource, such as a database, to a standby
+/// server.
 #[derive(Default)]
 pub(super) struct Progress {
     /// The instance that the plugin was last asked to make active.
@@ -45,9 +46,9 @@ pub(super) struct Move<'a> {
 }
 
 impl Move<'_> {
-    /// Makes one attempt at moving the site resource. `successors` returns the instances that may take over, the best
-    /// first, or `None` if the resource is where it should be. The attempt succeeds once a fresh observation shows the
-    /// resource in place, and the stored state has the same active instance.
+    /// Makes one attempt to switch a resource, such as a database, to another instance. `successors` returns the
+    /// candidates, best first, or `None` if no switch is needed. Succeeds once a fresh observation shows that no switch
+    /// is needed, and the stored state names the same active instance.
     pub(super) async fn attempt(
         &self,
         successors: impl for<'s> Fn(&'s ResourceState) -> Option<Vec<&'s Instance>> + Send + Sync,
@@ -72,8 +73,8 @@ impl Move<'_> {
                 .leaves
                 .zip(now.active.clone())
                 .map(|(site, instance)| Home { site: site.to_owned(), instance });
-            // The revision of this write is the fencing token. A former leader cannot make the write, and the revision
-            // is higher than that of any earlier move.
+            // Store the start time of the switchover, and use that write's revision as the fencing token for the
+            // plugin. Only the current leader can write, and each token is higher than all earlier ones.
             let fence = states::change(store, name, &[], |it| {
                 it.moved_ms = Some(now_ms());
                 it.home = home.clone().or(it.home.take());

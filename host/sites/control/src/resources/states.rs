@@ -111,14 +111,16 @@ pub(crate) fn lacks_address(name: &str, instance: &Instance) -> Message {
     )
 }
 
-/// The text that represents a site resource's instance where DNS steering expects the address of a database node.
+/// Formats a plugin-managed instance like a Redis node's address, so that DNS steering can treat both alike: its IP
+/// address with port 0, or else its name.
 pub(super) fn node_address(instance: &Instance) -> String {
     instance
         .address
         .map_or_else(|| instance.name.clone(), |it| std::net::SocketAddr::new(it, 0).to_string())
 }
 
-/// The instances of a site resource, presented to DNS steering as the nodes of one shard.
+/// Lists the instances of a plugin-managed resource as if they were the nodes of one Redis shard, with the active
+/// instance as master. DNS steering can then treat both alike.
 pub async fn nodes(member: &Member, name: &str) -> Vec<PlacedNode> {
     let (_, state) = load(member, name).await.unwrap_or_default();
     let nodes = state.instances.iter().map(|it| PlacedNode {

@@ -93,8 +93,8 @@ pub(crate) async fn attempt(
     }
 }
 
-/// Checks that the site resources are still where the site's move plan has put them. Returns how that differs from the
-/// forecast.
+/// After an evacuation or return, checks that no moved resource (such as a database) has moved back. Returns a message
+/// for each difference from the predicted moves in `expected`.
 pub(crate) async fn verify(
     store: &SiteStore,
     plan: &Plan,

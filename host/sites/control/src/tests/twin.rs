@@ -17,7 +17,7 @@ pub(super) struct Twin {
     pub(super) down: Mutex<Vec<&'static str>>,
     pub(super) risks: Mutex<Vec<Risk>>,
     pub(super) ttl: Mutex<Duration>,
-    /// The error that keeps the master from leaving its site, if any.
+    /// If set, the fake cluster fails with this error when asked to move its master to another site.
     pub(super) obstacle: Mutex<Option<fn() -> SitesError>>,
 }
 

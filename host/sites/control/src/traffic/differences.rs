@@ -10,8 +10,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::nodes;
 
-/// Describes the DNS lines that did not move as expected: one sentence for each expected move and each unexpected set
-/// of sites where its services ended up.
+/// Compares the predicted moves of DNS lines with what happened. Returns a message for each line that ended up at other
+/// sites than predicted. Services with the same outcome share a message.
 pub(crate) async fn find(
     steering: &Steering,
     expected: &[LineMove],

@@ -22,16 +22,16 @@ const BATCH: usize = 500;
 
 type AllFollowers = BTreeMap<ClusterName, Followers>;
 
-/// Caches which sites suit the DNS services that are set to stay with each cluster's masters. The result is reused
-/// until the snapshot changes, because it does not depend on the time.
+/// Caches, for each cluster, the best sites for its masters, judged by the DNS services that must be at the same site
+/// as those masters. It is recomputed only when the DNS steering state changes.
 #[derive(Default)]
 pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 
 impl FollowerCache {
     pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
         let mut snapshot = store.snapshot();
-        // Load a snapshot if there is none yet. With an empty one, no service would seem to follow a cluster, and all
-        // stored sites of masters would be deleted.
+        // If the DNS steering state is not loaded yet, load it now. An empty state would look as if no service used any
+        // cluster, and the stored locations of all masters would be deleted.
         if snapshot.revision == Revision::ZERO {
             snapshot = Arc::new(store.current_snapshot().await?);
         }
@@ -64,7 +64,8 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
 struct Suitability {
     serves: usize,
     could_serve: usize,
-    /// The sum of the site's positions in the preference orders of the DNS lines that it could serve.
+    /// The site's rank in each DNS line's order of preference, summed over the lines that it could serve. A lower sum
+    /// makes the site more suitable.
     places: Reverse<usize>,
 }
 

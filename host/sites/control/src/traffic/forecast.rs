@@ -35,7 +35,7 @@ use crate::traffic::{nodes, spares};
 /// For how many milliseconds the forecast of which DNS lines move to other sites is reused while nothing but the time
 /// changes.
 const REUSED_MS: u64 = 60_000;
-/// How often, and how many times, a forecast checks whether missing health verdicts have arrived.
+/// The polling interval and the maximum number of polls while a forecast waits for the first health check results.
 const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
 
 pub(crate) struct TrafficForecaster {
@@ -175,7 +175,7 @@ async fn await_first_verdicts(steering: &Steering) -> Result<(), SteeringError> 
     Ok(())
 }
 
-/// A DNS service whose records point to database nodes, with all nodes of its shards.
+/// A DNS service whose records point to database nodes, together with the list of that database's nodes.
 struct NodeService<'a> {
     service: &'a Service,
     nodes: Vec<PlacedNode>,

@@ -98,8 +98,8 @@ pub(crate) async fn run(
         sleep(AGAIN * u32::try_from(id % 4 + 1).unwrap_or(1)).await;
         write(&provider, &zone, &written).await
     });
-    // The provider account's rights may be limited to the names of services, so a refused trial record does not show
-    // that a failover would fail.
+    // If writing the test TXT record fails, report "unproven" instead of "failed". The account may be allowed to change
+    // only the services' own records, which is enough for a failover.
     let reason = match timeout(WITHIN.1, writes).await {
         Ok(Ok(Ok(()))) => return Finding::proven(),
         Ok(Ok(Err(error))) => error.to_message(),

@@ -47,9 +47,8 @@ impl PlaceValues {
         self.here.iter().any(|it| text.contains(it))
     }
 
-    /// For how many milliseconds resolvers may still cache an earlier answer of a zone that points to the site. A
-    /// service's earlier answer counts unless it is known to point to another site, because an unknown value may be a
-    /// node's address or a former address of this site.
+    /// For how many more milliseconds resolvers may cache old answers of this zone that point to the site. To be safe,
+    /// a service's old answer with an unrecognized address is assumed to point to the site.
     pub(crate) async fn lingering_ms(
         &self,
         store: &SteeringStore,

@@ -17,8 +17,9 @@ use portolan_types::{Message, message, now_ms};
 /// The most checks that one request may make this member run. For further checks, their last results are used.
 const CHECKS_AT_ONCE: usize = 64;
 
-/// The tests for the sites that take over in these moves: one for each health check at each address that clients would
-/// be sent to, one for each such address without a check, and HTTP comparisons with the currently active servers.
+/// Returns the tests that show whether the standby sites are ready for the DNS failovers in `moves`. Each standby
+/// address gets one test per health check, or one generic test if it has no check. Its web pages are also compared with
+/// the active server's.
 pub(crate) fn needs(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
@@ -37,8 +38,8 @@ pub(crate) fn needs(
             .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
         let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
         for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
-            // Services without their own health check at this site all need the same tests, so one of them stands for
-            // all.
+            // Of the services that have no health check of their own at this site, test only the first. The others
+            // would repeat the same site-level check.
             let is_checked = |service: &Service| service.check_at(&site.code).is_some();
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {
@@ -125,8 +126,8 @@ pub(crate) async fn try_out(
             Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
             Trial::Unchecked { address, like, .. } => {
                 let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
-                // A health check that is borrowed from another site can show that this unchecked site is down, but its
-                // success does not prove that the site serves the application.
+                // This site has no health check, so run another site's check against its address. Use only a failure: a
+                // success does not prove that this site serves the application.
                 Some(run(steering, &target).await).filter(|it| it.state == Proof::Failed)?
             }
             _ => return None,

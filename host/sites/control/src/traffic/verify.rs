@@ -20,7 +20,7 @@ use crate::traffic::forecast::Providers;
 use crate::traffic::nodes;
 use crate::traffic::sites::PlaceValues;
 
-/// How many copies of zones are verified at the same time.
+/// How many zones are verified concurrently. A zone that is hosted at several DNS providers counts once for each.
 const COPIES_AT_ONCE: usize = 8;
 
 pub(crate) async fn verify(
@@ -37,8 +37,8 @@ pub(crate) async fn verify(
         (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
         _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
     };
-    // A DNS service is overdue if its ISP line left the site before the evacuation began, but the provider still has
-    // the old record.
+    // Also verify services that had already left the site before the evacuation began, if the DNS provider still has
+    // their old records.
     let is_overdue = |service: &Service| {
         let owners = snapshot.owners.get(service.name.as_str());
         !written.is_empty()
@@ -115,7 +115,8 @@ struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// Whether the answers of a service may have changed. Fails if a DNS line should have left the site but has not.
+    /// Whether the evacuation or return may have changed this service's DNS answers, so that they must be verified.
+    /// Returns an error if the service still points to the site being evacuated.
     fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
         let (name, site) = (&service.name, self.scenario.site.as_str());
         let masters = service.followed().and_then(|it| self.snapshot.masters.get(&it));
@@ -138,9 +139,9 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // If the followed masters are split evenly between sites, the DNS line moves back because the evacuation
-            // ends, and not only because masters move. So also verify it together with the services that follow no
-            // masters.
+            // On a site's return, a service that follows database masters is normally verified after the masters move.
+            // If its masters are split between sites, its records can move back earlier, so verify it in the traffic
+            // phase too.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

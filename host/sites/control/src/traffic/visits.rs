@@ -26,18 +26,18 @@ use super::spares::served;
 use crate::progress::millis;
 
 const AT_ONCE: usize = 32;
-/// For how long one request keeps starting comparisons, those with the oldest results first. For the remaining names,
-/// the last result is used.
+/// The time budget for starting HTTP comparisons of standby and active web servers in one request. Host names with the
+/// oldest results go first, and the rest keep their cached results.
 const STARTING: Duration = Duration::from_secs(1);
-/// How many names a routine request compares at most, and how long it waits for them. Results that arrive later are
-/// used by the next request.
+/// The limits for one periodic comparison of standby and active web servers: the number of host names, and the time to
+/// wait. Late results are kept for the next round.
 const ROUTINE: (usize, Duration) = (64, Duration::from_millis(250));
 const FORGOTTEN: Duration = Duration::from_secs(86_400);
 /// The most differences between a standby and the active web server that one test result shows.
 const SHOWN: usize = 8;
 
-/// One HTTP comparison with the active server for each standby address that these moves send clients to. Only addresses
-/// that a health check connects to are included.
+/// Returns the tests that compare each standby web server with the active server that it would replace in the DNS
+/// failovers `moves`. Addresses without a health check are skipped.
 pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
     let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
     for moved in moves {
@@ -116,7 +116,8 @@ fn key(pair: &ServerPair, host: &str) -> Key {
     (pair.addresses, pair.port, host.to_owned())
 }
 
-/// This member's last comparison for each name at each pair of servers, with the time at which it began.
+/// A cache of the HTTP comparisons between standby and active web servers: the latest result and its start time, per
+/// host name and server pair.
 #[derive(Default)]
 pub(super) struct Visits(Mutex<HashMap<Key, (Instant, Comparison)>>);
 
@@ -162,7 +163,8 @@ impl Visits {
         let before = self.0.lock().get(&key).map(|it| it.1.clone()).unwrap_or_default();
         let scheme = before.scheme.filter(|_| effort < Effort::Full);
         let mut found = ports::compare(visitor, pair, host, scheme).await;
-        // Compare again if the result has changed: a single bad answer must neither raise an alert nor end one.
+        // If the number of differences between the standby and the active server has changed, compare them once more. A
+        // single bad response must neither raise an alert nor clear one.
         if effort == Effort::Routine && found.differences.len() != before.differences.len() {
             found = ports::compare(visitor, pair, host, scheme).await;
         }
@@ -229,8 +231,8 @@ impl Visits {
                 ),
             )
         } else if missing > 0 {
-            // In a periodic check, names that are not compared yet raise no alert, because later checks will get to
-            // them.
+            // Some host names have not been compared between the standby and the active server yet. In a periodic check
+            // this raises no alert, because later rounds cover them.
             Finding {
                 abstains: effort == Effort::Routine,
                 ..Finding::untried(message!(

@@ -132,7 +132,8 @@ fn kinds_that_are_no_longer_wanted_are_forgotten_silently() {
     assert!(round(&mut alarms, &[], &OPTIONS, 10).is_empty());
 }
 
-/// One simulated check for due alarms: which of three problems exist, and whether each resulting message arrives.
+/// One round of the alerting simulation: whether each of the three test alarms is firing, and whether each message sent
+/// is delivered.
 #[derive(Debug, Clone)]
 struct Round {
     open: [bool; 3],
@@ -199,8 +200,8 @@ fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
 }
 
 proptest! {
-    /// If the sender always knows when a message was lost, the webhook gets each message exactly once, though perhaps
-    /// late.
+    /// If every failed delivery is reported to the sender, a webhook receives "firing" and "resolved" strictly in turn,
+    /// and ends with "resolved".
     #[test]
     fn every_delivered_alarm_is_resolved_exactly_once(
         rounds in rounds(vec![Fate::Arrives, Fate::Arrives, Fate::IsLost])

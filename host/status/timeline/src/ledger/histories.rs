@@ -19,8 +19,8 @@ pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)>
 }
 
 impl Ledger {
-    /// The last recorded state, such as up or down, of a service, site, line or shard. That state may begin in the
-    /// future.
+    /// The last recorded state, such as up or down, of a service, site, line or shard. It may not apply yet: a recovery
+    /// is dated to when cached DNS answers will expire.
     pub fn condition(&self, subject: &Subject) -> Option<Condition> {
         self.conditions.get(subject).map(|it| it.1)
     }
@@ -30,8 +30,9 @@ impl Ledger {
         self.conditions.get(subject).copied()
     }
 
-    /// Records that a service, site, line or shard is in the state `condition` from `at_ms` on, which may be in the
-    /// past or the future. Its very first state is never backdated.
+    /// Records that a service, site, line or shard is up, down or in another `condition` from `at_ms` on. The time may
+    /// be in the past, or in the future, such as when cached DNS answers expire. A subject's first record is dated no
+    /// earlier than now.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
         let at_ms = self.recorded(at_ms);
         let at_ms = match self.conditions.get(subject) {
@@ -45,8 +46,8 @@ impl Ledger {
         self.conditions.insert(subject.clone(), last);
     }
 
-    /// Records that a service, site, line or shard is in the state `condition` now. Does nothing if that is already its
-    /// last recorded state, even one that begins in the future.
+    /// Records that a service, site, line or shard is in the state `condition` now. Does nothing if its latest record
+    /// has that state, even if that record is post-dated, such as a recovery that waits for DNS caches to expire.
     pub fn keep(&mut self, subject: &Subject, condition: Condition) {
         if self.condition(subject) != Some(condition) {
             self.set(subject, self.now_ms, condition);

@@ -23,7 +23,8 @@ const FLAPS: (usize, u64) = (2, 600_000);
 /// A failure that begins or joins an incident.
 #[derive(Debug, Clone)]
 pub struct Fault {
-    /// The failure. Its start time is when the failed thing was last seen healthy.
+    /// The description of what has failed, such as a site or a node. Its start time is when that site or node was last
+    /// seen healthy.
     pub trouble: Trouble,
     pub detected_ms: u64,
     /// Where the failure is: the site, in lower case, or else the host.
@@ -181,7 +182,7 @@ impl Ledger {
         });
     }
 
-    /// Records what was done in an incident, or what was lost.
+    /// Adds an event, such as a failover or a loss of data, to the log of the incident `number`.
     pub fn act(&mut self, number: u64, at_ms: u64, kind: StepKind, text: Message) {
         let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.act(at_ms, kind, text, now_ms));
@@ -194,7 +195,8 @@ impl Ledger {
         case.or_else(|| with(cluster)).map(|it| it.incident.number)
     }
 
-    /// Finds or opens an incident for a failover or a loss that had no observed failure. Returns its number.
+    /// Returns the number of the incident to which a failover or data loss belongs, and opens one if needed. It is for
+    /// events that no detected outage preceded.
     pub fn open_incident(&mut self, fault: &Fault) -> u64 {
         let number = self.case_for(&self.dated(fault.clone()));
         self.change(number, |case| case.parts.extend(fault.shard.iter().map(|it| it.0.clone())));
@@ -229,14 +231,14 @@ impl Ledger {
         }
     }
 
-    /// Records that a cluster or a site resource has failed over without a handover during an incident.
+    /// Records in an incident that the named cluster or plugin-managed database had an unplanned failover.
     pub fn fail_over(&mut self, number: u64, name: &str, at_ms: u64) {
         let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.fail_over(name, at_ms, now_ms));
     }
 
-    /// Records that the providers have the new records of the services that moved in an incident. `answered_ms` is none
-    /// if their name servers were not asked, and the incident then gets no such time.
+    /// Records in an incident when its DNS changes took effect. `answered_ms` is when the name servers served the new
+    /// records, or `None` if they were not queried. `expired_ms` is when the old answers expire from caches.
     pub fn note_answered(&mut self, number: u64, answered_ms: Option<u64>, expired_ms: u64) {
         let (answered_ms, expired_ms) =
             (answered_ms.map(|it| self.recorded(it)), self.recorded(expired_ms));
@@ -248,10 +250,10 @@ impl Ledger {
         });
     }
 
-    /// Call this at the end of each update of the timeline. It marks the incidents that webhooks must be told of, and
-    /// closes those that are over. `effect_of` gives an incident's impact on users. For a site or host, `is_in_doubt`
-    /// says whether further failures are suspected there, and `is_returning` whether it still waits to get its lines
-    /// back.
+    /// Closes the incidents that are over, and flags those for which an alert is due. Call it at the end of each
+    /// timeline update. `effect_of` computes an incident's impact on users. `is_in_doubt` tells whether a site or host
+    /// has suspected but unconfirmed failures. `is_returning` tells whether a site is still waiting to get its DNS
+    /// lines back.
     pub fn settle(
         &mut self,
         effect_of: impl Fn(&Case, &[&OpenTrouble]) -> Effect,
@@ -284,7 +286,8 @@ impl Ledger {
             case.incident.still_wrong = wrong;
             case.feel(effect, now_ms);
             if case.incident.still_wrong.is_empty() && is_returning(&case.place) {
-                // Keep the incident open until the site has its DNS lines back, because that move belongs to it.
+                // Keep the incident open until DNS has failed back to the recovered site, so that the failback is
+                // logged in the same incident.
                 case.changed_ms = now_ms;
             }
             if case.is_over(now_ms) {

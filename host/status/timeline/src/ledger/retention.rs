@@ -18,15 +18,16 @@ const MAX_INCIDENTS: usize = 1_000;
 /// because it decodes each entry.
 const COUNTED_AFTER: u64 = 1_000;
 
-/// The index of an entry's quota in [`MAX_ENTRIES`]. Records sent to a provider count with operators' changes, because
-/// each change of a record causes such an entry.
+/// Which of the two limits in [`MAX_ENTRIES`] applies to a timeline entry. Returns 0 for operators' changes and for the
+/// DNS provider updates that accompany them, and 1 for everything else.
 fn share_of(entry: &Entry) -> usize {
     usize::from(entry.kind != EntryKind::Change && entry.event != Entry::RECORDS_SENT)
 }
 
 impl Ledger {
     pub(super) fn prune(&mut self, has_incidents: bool) {
-        // Count only observed time, so that a clock that jumps ahead does not expire entries.
+        // When expiring old timeline entries, do not count periods in which nothing was being recorded. Otherwise a
+        // forward jump of the clock would delete them early.
         let oldest_ms = match self.is_clock_settled {
             true => load::<Gaps>(&self.state, keys::GAPS)
                 .unwrap_or_default()

@@ -1,8 +1,8 @@
 //! The timestamps of the timeline, which keep increasing even if the system clock is set back.
 //!
-//! If the system clock is behind the last record, the timeline's time advances only during an incident and shortly
-//! after each record. Outages then keep their true lengths, and the clock catches up while nothing happens. Records
-//! that a wrong clock has put into the future are moved back.
+//! After the system clock is set back, the timeline's own clock is ahead of it. The timeline's clock then runs only
+//! during incidents and briefly after each record, so that outages keep their true lengths. At other times it pauses to
+//! let the system clock catch up. Timestamps written while the system clock was far ahead are corrected.
 
 use bytes::Bytes;
 use portolan_consensus::State;
@@ -19,14 +19,15 @@ use crate::keys::{self, SPACE};
 /// How far the timeline's time may be ahead of the system clock before the clock counts as set back. The clocks of two
 /// leaders may differ by this much, and one update of the timeline may take this long.
 const SLACK_MS: u64 = 10_000;
-/// If the system clock has been set back, the timeline's own time keeps advancing for this long after each record, so
-/// that delayed alerts still become due.
+/// After the system clock is set back, the timeline's own clock pauses to let it catch up. It still runs for this many
+/// milliseconds after each record, so that alerts that wait on a timer are sent.
 const AFTERMATH_MS: u64 = 120_000;
-/// After the system clock was set back, an event's time within this distance of the clock is assumed to come from that
-/// clock, and is shifted to the timeline's time. Subsystems report their events within this time, and most DNS answers
-/// expire within it.
+/// After the system clock is set back, the timeline's own clock is ahead of it. Event timestamps within this many
+/// milliseconds of the system clock are then shifted forward by the difference. An hour covers late reports and most
+/// DNS expiry times.
 const NEAR_MS: u64 = 3_600_000;
-/// How far in the future a reported time may be. No TTL puts the end of an outage further ahead.
+/// The furthest that an event's timestamp may lie in the future, in milliseconds. An outage's end is post-dated by the
+/// DNS TTL, but never by this much.
 const HORIZON_MS: u64 = 7 * DAY_MS;
 
 impl Ledger {
@@ -51,8 +52,8 @@ impl Ledger {
         self.now_ms - self.clock_ms
     }
 
-    /// Converts a system time that another subsystem reports to the timeline's time, which is ahead if the clock was
-    /// set back.
+    /// Converts a system clock timestamp to the timeline's own clock. The two differ only after the system clock was
+    /// set back, because the timeline's clock does not follow it backwards.
     pub(super) fn recorded(&self, at_ms: u64) -> u64 {
         match self.lead_ms() {
             _ if at_ms > self.now_ms + HORIZON_MS => self.now_ms,
@@ -62,9 +63,9 @@ impl Ledger {
         }
     }
 
-    /// Corrects records that a wrong system clock has put into the future. It does so if the clock jumped ahead and has
-    /// since been set back, or if the clock is trusted and still more than a day behind the records. Returns whether it
-    /// did, in which case the ledger must be stored and loaded again.
+    /// Repairs timeline records that are dated in the future because the system clock was wrong. This happens in two
+    /// cases: the clock jumped forward and then back, or it has settled and is still over a day behind the records.
+    /// Returns true after a repair. The caller must then store and reload the ledger.
     pub fn rewind(&mut self) -> bool {
         if self.lead_ms() <= SLACK_MS {
             return false;
@@ -118,7 +119,8 @@ impl Ledger {
     }
 }
 
-/// Applies `moved` to each `*_ms` field in a stored document. Returns whether any has changed.
+/// Replaces each timestamp (each `*_ms` field) in a JSON document with the result of calling `moved` on it. Returns
+/// whether any has changed.
 fn move_times(document: &mut Value, moved: &impl Fn(u64) -> u64) -> bool {
     let mut is_changed = false;
     for item in document.as_array_mut().into_iter().flatten() {

@@ -43,7 +43,8 @@ pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
     Some(Trouble::new(TroubleKind::MemberCertificate, id, text))
 }
 
-/// Reads the option `tls.certificate` as the listener has last loaded it.
+/// A callback that returns the details of the TLS certificate that the API currently serves (`tls.certificate`), for
+/// warnings about its expiry.
 pub struct ApiCertificate(pub Box<dyn Fn() -> Option<CertificateInfo> + Send + Sync>);
 
 impl ConditionSource for ApiCertificate {

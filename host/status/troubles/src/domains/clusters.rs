@@ -190,7 +190,8 @@ fn lagging(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let (Some(NodeStatus::Up(report)), Some(Outage::Behind)) = (&node.status, &node.outage) else {
         return None;
     };
-    // Report the replica only if it still lags: its stored exclusion from reads is lifted one probe after the lag ends.
+    // Check the replica's current lag too. Its stored "too far behind for reads" flag is cleared one probe late, and
+    // alone would cause a false report.
     report.replication.as_ref()?.lag.filter(|lag| *lag > 0)?;
     let text = message!(
         "status-replica-lags-more-than-replica",

@@ -252,8 +252,8 @@ pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
 mod tests {
     use super::*;
 
-    /// The report of leader 1 in a group of three voters and a learner. `heard` is how many milliseconds ago it heard
-    /// from each other member.
+    /// Builds a test status report from member 1, the leader of three voters and a learner. `heard` is how many
+    /// milliseconds ago it heard from each other member.
     fn leads(heard: [Option<u64>; 3]) -> Report {
         let heard = [None].into_iter().chain(heard);
         let members = (1..).zip(heard).map(|(id, heard_ms)| MemberView {

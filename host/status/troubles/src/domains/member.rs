@@ -8,8 +8,8 @@ use portolan_types::{MemberId, Message, ToMessage as _, Trouble, TroubleKind, me
 use super::{certificate, store, workers};
 use crate::conditions::{ConditionSource, Conditions};
 
-/// Reports the troubles of the local member. The `View` is the reason why the member cannot serve requests, if there is
-/// one.
+/// Reports the problems of the local member. Along with them, it returns why the member is not ready to serve requests,
+/// or `None` if it is ready.
 impl ConditionSource for Member {
     const SUBJECT: &'static str = "the disk and the workers of this member";
     type View = Option<Message>;

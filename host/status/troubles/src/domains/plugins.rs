@@ -31,8 +31,8 @@ impl ConditionSource for PluginTrust {
             is_new: is_new(&status.name),
             ..status.into()
         });
-        // While the group has a member on an older release, omit unused bundled plugins, because that member reports
-        // them as differing between members.
+        // During an upgrade, leave unused bundled plugins out of this member's status report. A member on an older
+        // release would wrongly warn that the members have different plugins.
         let are_spares_known = self.is_included_everywhere();
         let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
         let installed: Vec<PluginFact> = facts.collect();
@@ -65,7 +65,8 @@ pub struct PluginFact {
 }
 
 impl PluginFact {
-    /// The plugin's digest, if the plugin has this name and this version is held back until an operator trusts it.
+    /// Returns the plugin's content digest if the plugin is called `name` and is waiting for an operator to trust it.
+    /// Otherwise `None`.
     pub fn held_as(self, name: &str) -> Option<String> {
         self.digest.filter(|_| self.is_held && self.name == name)
     }

@@ -14,7 +14,7 @@ const ROUND_TRIPS: u64 = 4;
 
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     if asked.removed.is_some() {
-        // A removed member has an outdated view of the group.
+        // Report nothing on a member that was removed from the group, because its view of the group is outdated.
         return Vec::new();
     }
     let too_far = too_far(best_report(asked, reports));

@@ -80,8 +80,8 @@ pub(super) struct Agenda<'a> {
     added: Revision,
     context: Context,
     findings: &'a Findings,
-    /// For each alarm, the incident or the notice of an automatic action that it represents: the oldest one not yet
-    /// sent to the webhook, or else the latest.
+    /// Maps each alarm to the incident or automatic action that it reports. If several match, it is the oldest that the
+    /// webhook has not received yet, or else the newest.
     occasions: BTreeMap<Identity, Occasion<'a>>,
 }
 
@@ -115,8 +115,8 @@ impl<'a> Agenda<'a> {
             for (at, (kind, subject)) in case.announced_as.iter().enumerate() {
                 all.push(Occasion {
                     id: format!("incident {} {at}", incident.number),
-                    // If an incident's kind or subject has changed, announce only the latest. An alarm under an earlier
-                    // kind and subject stays open only for webhooks that already received it.
+                    // An incident is reported under a new alarm when its root cause changes. Send only the newest
+                    // alarm. Earlier alarms stay open only for webhooks that have already received them.
                     announcement: if at + 1 == case.announced_as.len() {
                         case.announcements
                     } else {
@@ -179,8 +179,8 @@ impl<'a> Agenda<'a> {
         let due = alarms.step(&open, options, now_ms).into_iter();
         let mut due =
             Vec::from_iter(due.map(|alert| Alert { context: self.context_of(&alert), ..alert }));
-        // To webhooks whose messages people read, send no "resolved" message for the move of a DNS line, and only one
-        // for an incident that had several causes.
+        // Reduce noise on webhooks that people read, such as chat. Send no "resolved" message for a DNS line's move,
+        // and at most one "resolved" message per incident.
         let mut ended = BTreeSet::new();
         let is_needless = |it: &mut Alert| {
             it.state == MessageState::Resolved
@@ -210,8 +210,8 @@ impl<'a> Agenda<'a> {
         let is_own = |it: &Trouble, risks| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
-                // A trouble that causes an incident is normally sent as that incident. It stays a separate alarm only
-                // if that alarm was already sent and no incident has replaced it yet.
+                // Do not send a separate alarm for a problem that is reported as an incident. The exception is an alarm
+                // that the webhook already has: keep it open until the incident replaces it.
                 true => {
                     is_told
                         && !self

@@ -17,8 +17,8 @@ use super::services::Services;
 /// How long a trouble still counts as part of its incident after the recorder saw it end, in milliseconds. The delay is
 /// needed because the status and the site risk checks notice the end later.
 const LINGERS_MS: u64 = 60_000;
-/// The alert that a site could not be lost safely waits until incidents stop changing, but at most this many
-/// milliseconds.
+/// While an incident is still changing, alerts that a site lacks working failover are held back. This is the longest
+/// such delay, in milliseconds.
 const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
@@ -28,11 +28,11 @@ type Identity = (TroubleKind, String);
 #[derive(Default)]
 pub(crate) struct Bulletin {
     pub(crate) is_known: bool,
-    /// The recent incidents that were announced, oldest first, each with the revision at which it was seen to be over.
+    /// The recent incidents for which webhooks are alerted, oldest first. A closed incident comes with the store
+    /// revision at which its end was noticed.
     pub(crate) cases: Vec<(Case, Option<Revision>)>,
     pub(crate) notices: Vec<(Notice, Revision)>,
-    /// The troubles that cause an incident (`causes`) and all that belong to one (`explained`), including those that
-    /// ended recently.
+    /// The problems that are the root cause of a current or recently ended incident.
     causes: BTreeSet<Identity>,
     explained: BTreeSet<Identity>,
     /// Alerts about the risks of sites are held back until this time, because an incident has just begun or changed.
@@ -41,13 +41,13 @@ pub(crate) struct Bulletin {
 }
 
 impl Bulletin {
-    /// Whether an incident is, or will be, announced under the kind and the subject of this problem.
+    /// Whether this problem is the root cause of an incident, so that webhooks get it as that incident's alert.
     pub(crate) fn is_cause(&self, trouble: &Trouble) -> bool {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
 
-    /// Whether a reported risk only says that a service has no spare server, when an incident already reports that
-    /// service's failed server. The risk may name the service or one of its sites.
+    /// Whether a "no standby" risk is merely the result of a service failure that an incident already reports. The
+    /// risk's subject may be the service or one of its sites.
     fn follows_from_failed_service(&self, risk: &Risk) -> bool {
         let subject = risk.subject.as_str();
         let runs_there = |service: &str| {
@@ -67,8 +67,8 @@ impl Bulletin {
                 .any(|it| it == subject || runs_there(it) == Some(true))
     }
 
-    /// Whether an incident already covers this reported problem. If the problem is that a site could not be lost safely
-    /// (`SiteAtRisk`), `risks` lists the reasons, if all are known.
+    /// Whether an incident already covers this problem, so that it needs no alert of its own. For a `SiteAtRisk`
+    /// problem, pass the site's risks in `risks`, or `None` if the list is incomplete.
     pub(crate) fn explains(&self, trouble: &Trouble, risks: Option<&[Risk]>) -> bool {
         let has = |kind, subject: Option<&str>| {
             subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
@@ -97,15 +97,17 @@ impl Bulletin {
 #[derive(Default)]
 pub(super) struct Editor {
     last: Option<Arc<Bulletin>>,
-    /// For each problem, the time until which it stays in the summary of incidents after it has ended.
+    /// The problems that are root causes of incidents, each with the time until which it is remembered after it has
+    /// ended.
     causes: BTreeMap<Identity, u64>,
     explained: BTreeMap<Identity, u64>,
-    /// When the summary of incidents must be rebuilt, because a trouble that has ended expires from it.
+    /// The next time at which the list of incidents for webhooks must be rebuilt, to drop a problem that ended a while
+    /// ago.
     again_ms: u64,
 }
 
-/// Adds the `present` problems to `known`, gives those that have ended an expiry time, and returns all that have not
-/// expired.
+/// Returns the `present` problems, plus those that ended within the last `LINGERS_MS`. `known` keeps each problem's
+/// expiry time between calls.
 fn linger(
     known: &mut BTreeMap<Identity, u64>,
     present: impl Iterator<Item = Identity>,
@@ -128,8 +130,8 @@ impl Editor {
         if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
             return Arc::clone(last);
         }
-        // Treat incidents that ended under an earlier leader as having ended at the timeline's last stored revision, so
-        // that a webhook added since then does not get them.
+        // A webhook is not told of incidents that ended before it was added, which is decided by store revision. For
+        // incidents that ended under an earlier leader, use the revision of the timeline's last write.
         let (last, earlier) = match &self.last {
             Some(last) => (Arc::clone(last), revision),
             None => (Arc::default(), ledger.revision()),

@@ -28,7 +28,8 @@ pub(super) fn listed(names: &[Message]) -> Message {
 pub(super) struct Situation<'a> {
     pub(super) case: &'a Case,
     pub(super) faults: &'a [&'a OpenTrouble],
-    /// The clusters and site resources that take no writes, in any incident.
+    /// The clusters and plugin-managed databases that cannot accept writes now, whether this incident or another is the
+    /// cause.
     pub(super) unwritable: &'a BTreeSet<String>,
     pub(super) services: &'a Services,
     pub(super) snapshot: &'a SteeringSnapshot,
@@ -99,8 +100,8 @@ impl Situation<'_> {
         names.filter_map(|it| self.service(it.as_ref()).map(known_as)).collect()
     }
 
-    /// Pads `names` with a blank for each service that the incident counts but does not name, so that the list's total
-    /// is right.
+    /// Appends an empty placeholder to `names` for each affected service whose name was not stored. A message that
+    /// shows the first names and counts the rest then has the right count.
     fn with_unnamed(&self, mut names: Vec<Message>) -> Vec<Message> {
         if names.len() >= NAMED {
             let incident = &self.case.incident;

@@ -25,14 +25,15 @@ pub(super) type FormerOwners = Vec<(Arc<SteeringSnapshot>, Arc<SteeringSnapshot>
 
 #[derive(Default)]
 pub(super) struct Inheritance {
-    /// The steering snapshot from when the timeline was last written, and the timeline's revision at that time.
+    /// The DNS steering state as of the timeline's last write, with that write's revision. A follower keeps it so that,
+    /// if it becomes the leader, it can record the changes made since.
     recorded: Mutex<Option<(Arc<SteeringSnapshot>, Revision)>>,
     pub(super) former_owners: Mutex<FormerOwners>,
 }
 
 impl Inheritance {
-    /// Takes the steering snapshot from when the timeline was last written. Call it when this member becomes the
-    /// leader.
+    /// Removes and returns the saved DNS steering state as of the timeline's last write. A new leader calls this to
+    /// find the changes that are not recorded yet.
     pub(super) fn take(&self) -> Option<Arc<SteeringSnapshot>> {
         self.recorded.lock().take().map(|it| it.0)
     }

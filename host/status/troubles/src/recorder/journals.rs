@@ -19,7 +19,8 @@ use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 /// One update of the timeline stops copying from other subsystems' event logs once it has this many entries. The
 /// remaining logs wait for the next update.
 const AT_ONCE: usize = 1_000;
-/// Events older than this many milliseconds are attached to no incident: they were stored before the timeline existed.
+/// An event that is older than this many milliseconds when it is copied into the timeline is treated as past history,
+/// and is not attached to any incident.
 const RECENT_MS: u64 = 600_000;
 /// The maximum number of record sets named in one timeline entry.
 const NAMED: usize = 3;
@@ -54,8 +55,8 @@ impl Source {
 
 #[derive(Default)]
 pub(super) struct Journals {
-    /// One store watch for each kind of event log that is copied to the timeline. `None` means that all keys of that
-    /// kind must be listed again.
+    /// One store watch per kind of event log, to learn which logs have new events. While a watch is `None`, changes may
+    /// have been missed, so all logs of that kind must be scanned.
     watches: [Option<Watch>; Source::ALL.len()],
     /// The keys of the event logs that have changed and are not copied to the timeline yet, each with the revision of
     /// the change.
@@ -276,7 +277,8 @@ fn records_sent(zone: &str, sent: &[HistoryEntry]) -> Entry {
         Some(data) => Message::verbatim(format!("{} → {data}", it.key)),
         None => message!("timeline-record-deleted", "{key} is deleted", key = it.key),
     });
-    // Say "and others" without a count, because the zone's history keeps only the last records of a large batch.
+    // End a long list of records with "and others" instead of a number. The true number is unknown, because the zone's
+    // history truncates large batches.
     let more = (sent.len() > NAMED).then(|| message!("timeline-and-others", "and others"));
     let records = Vec::from_iter(each.chain(more)).joined("; ");
     let text = message!("timeline-records-sent", "sent to the provider: {records}");

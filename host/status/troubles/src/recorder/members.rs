@@ -18,8 +18,8 @@ use crate::monitor::Domains;
 pub(super) struct Members {
     /// Since when this leader has been waiting for each member's first answer.
     awaited_ms: BTreeMap<MemberId, u64>,
-    /// Since when no leader has observed the members. In its first recording step, a new leader counts a member's
-    /// silence from this time.
+    /// When the previous leader stopped monitoring the members. A new leader's first check treats silent members as
+    /// silent since this time.
     blind_ms: Option<u64>,
 }
 
@@ -84,7 +84,7 @@ impl Members {
             let heard_ms = member.heard_ms.map_or(awaited_ms, |ago| now_ms.saturating_sub(ago));
             let subject = member.id.to_string();
             if member.id == view.id || member.heard_ms.is_some_and(|ago| ago <= QUORUM_MS) {
-                // Only an answer received after the outage began ends the outage.
+                // End a member's "not responding" problem only if the member was heard from after that problem began.
                 let is_later =
                     ledger.open(MemberSilent, &subject).is_some_and(|it| it.since_ms < heard_ms);
                 if member.id == view.id || is_later {

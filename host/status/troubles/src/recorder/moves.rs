@@ -32,8 +32,8 @@ impl Moves {
         }
     }
 
-    /// Records the moves of DNS lines in the timeline. `is_ordered` is true if an operator has just changed sites or
-    /// services, or an evacuation is under way.
+    /// Records the moves of DNS lines in the timeline. `is_ordered` means that an operator's change or an evacuation
+    /// caused them, so that they are not reported as automatic actions.
     pub(super) fn record(self, ledger: &mut Ledger, is_ordered: bool) {
         let mut notices = BTreeMap::<String, Vec<_>>::new();
         for (moved, (names, is_chosen)) in self.0 {

@@ -16,8 +16,8 @@ use portolan_types::now_ms;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How often the file `observed` is written. It is not synced: a stale time only makes the unobserved period look
-/// longer.
+/// How often a member saves to disk the last time at which it knew of a leader. After a restart, this shows how long
+/// monitoring was down. The file is not synced, because a stale time only overstates that gap.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -76,8 +76,9 @@ impl Resources {
         stalls
     }
 
-    /// Records the start of a site resource's outage. If a new leader finds the instance dead at the same site as a
-    /// silent member, the outage is dated to the loss of the previous leader.
+    /// Records the start of an outage of a plugin-managed database. If a new leader finds it down at a site where a
+    /// member has also gone silent, both probably failed together. The outage is then backdated to when the previous
+    /// leader was lost.
     fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
         let site = state.last_active().and_then(|it| it.site.as_deref());
         let (place, (blind_ms, started_ms)) =

@@ -31,13 +31,14 @@ use super::sites::has_same_health;
 /// change.
 const ORDERED_MS: u64 = 10_000;
 
-/// What the other parts of the timeline's recorder have found in the current update, for judging the DNS services.
+/// The inputs for computing the availability of DNS services in one timeline update: write outages of databases, new
+/// problems, and recoveries.
 pub(super) struct Findings<'a> {
     pub(super) stalls: &'a [Stall],
     /// The problems that have just lasted long enough to be recorded in the timeline.
     pub(super) troubles: &'a [Trouble],
     pub(super) observed_resources: &'a BTreeSet<String>,
-    /// For servers that have just been declared up, the time since which they have passed their checks.
+    /// For servers that have just been declared up again: the timestamp at which their health checks began to pass.
     pub(super) passing_ms: Option<u64>,
 }
 
@@ -58,8 +59,8 @@ pub(super) struct Services {
     /// The DNS steering state from before this leader's term. The first recording step compares it with the current
     /// state to find the lines that moved.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
-    /// The sites that served each DNS line earlier. Resolvers may still have their addresses cached when this leader
-    /// starts recording.
+    /// The sites that each DNS line pointed to before recent changes. A new leader needs them to tell whether resolvers
+    /// may still cache a dead site's address.
     pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
     answers: Answers,
@@ -232,8 +233,8 @@ impl Services {
         }
     }
 
-    /// Starts the TTL countdown for each replaced answer that the name servers have stopped giving. Returns whether
-    /// there were any.
+    /// For each service whose DNS change has reached the name servers, notes that the old answer expires from resolver
+    /// caches one TTL later. Returns whether there was any such service.
     fn take_answers(&mut self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) -> bool {
         let taken = self.answers.take();
         for (name, revision, (at_ms, is_confirmed)) in &taken {

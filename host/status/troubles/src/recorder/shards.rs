@@ -26,12 +26,13 @@ pub(super) struct EndedStall {
     pub(super) until_ms: u64,
     /// The incident that the write interruption belongs to. `None` if the interruption was planned.
     pub(super) incident: Option<u64>,
-    /// Whether the master's address changed during the stall.
+    /// Whether the shard got a master at another address while it was unable to accept writes.
     pub(super) has_moved: bool,
 }
 
 impl Stall {
-    /// Whether the service points to the master that stalled.
+    /// Whether this write outage of a shard affects the DNS service, because the service's records hold the address of
+    /// that shard's master.
     pub(super) fn concerns(&self, service: &Service) -> bool {
         let target = &service.target;
         target.is_of_nodes()
@@ -42,14 +43,14 @@ impl Stall {
 }
 
 pub(super) struct Shards {
-    /// The start time assumed for failures that this leader finds in its first probes. `started_ms` is when it began
-    /// recording.
+    /// When monitoring stopped before this leader took over. Failures that its first probes find are assumed to have
+    /// begun then.
     blind_ms: u64,
     started_ms: u64,
     /// For each cluster, the sites or hosts of its failures that are not confirmed yet.
     doubts: BTreeMap<String, BTreeSet<String>>,
-    /// For each cluster, its shard ids in order, as they were when the timeline's labels for the shards were last
-    /// written.
+    /// Each cluster's shard IDs, in order, as last seen. A change means that the shards' display names in the timeline
+    /// must be updated.
     ids: BTreeMap<String, Vec<u64>>,
     /// For each shard that accepts no writes, by its label, the host of the failed master.
     failed_hosts: BTreeMap<String, String>,
@@ -99,8 +100,8 @@ impl Shards {
     pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
         let mut stalls = Vec::new();
         for sighting in domains.shards.sightings().take() {
-            // A probe result without shards means that the cluster was deleted or that the leader's term ended. Use it
-            // only in the first case.
+            // An empty probe result means that the cluster was deleted or that this member stopped leading. Process it
+            // only if the cluster was deleted, since it ends the cluster's open failures.
             if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
                 self.take_in(ledger, &sighting, &mut stalls);
             }
@@ -261,8 +262,8 @@ impl Shards {
     }
 }
 
-/// Ends the open cluster failures whose affected things have names that begin with `prefix`, except those for which
-/// `is_present` is true.
+/// Marks node and shard failures as ended if `is_present` says that they are gone. Only failures whose subject starts
+/// with `prefix` are considered.
 fn end_others(
     ledger: &mut Ledger,
     prefix: &str,

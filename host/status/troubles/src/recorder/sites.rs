@@ -126,8 +126,8 @@ fn failing<'a>(
     }
 }
 
-/// The failure to record in an incident for a site's or a service's outage, and a short description of its cause.
-/// `None` for a service whose whole site is down.
+/// Converts the outage of a site or service to a failure record for an incident, with a short description of the cause.
+/// `None` for a service whose whole site is down, because the site's own outage covers it.
 fn fault(
     steering: &Steering,
     view: &SnapshotHealth<'_>,

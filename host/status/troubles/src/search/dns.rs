@@ -12,7 +12,7 @@ use crate::search::searcher::{Searcher, Unreadable};
 
 /// How many zones are read concurrently, so that they share one read confirmation by the leader.
 const ZONES_AT_ONCE: usize = 64;
-/// How many values a hit shows of its record set.
+/// The maximum number of a DNS record set's values that one search result shows.
 const SHOWN_VALUES: usize = 4;
 
 impl Searcher<'_> {

@@ -16,8 +16,8 @@ use crate::search::results::{Hit, HitGroup, HitKind, SearchResults};
 /// The error when a subsystem cannot be searched. Only its text is used.
 pub(crate) type Unreadable = Box<dyn Error + Send + Sync>;
 
-/// The kinds of hits in the order of the results, each with the scope and target that the client must be allowed to
-/// read. Unless the target is `All`, permission is checked for each hit.
+/// The kinds of search results in display order, each with the read permission that it requires. `Target::All` requires
+/// access to the whole scope. For the other kinds, access is checked for each result.
 const KINDS: [(HitKind, Scope, Target<'static>); 14] = [
     (HitKind::Zone, Scope::Dns, Target::Unread),
     (HitKind::Service, Scope::Dns, Target::Unread),

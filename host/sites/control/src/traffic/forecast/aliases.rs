@@ -19,11 +19,12 @@ use super::records::Names;
 use crate::traffic::sites::{PlaceValues, address_book};
 
 const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
-/// How many names outside of Portolan one forecast resolves at most, and how long it waits for them.
+/// The limits for resolving CNAME and ALIAS targets in zones that Portolan does not manage: the number of names per
+/// forecast, and the timeout.
 const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
 
-/// Adds to `found` the static CNAME and ALIAS records that end at one of the `found` names or at one of the site's
-/// addresses. Returns a message about the aliases that could not be resolved.
+/// `found` holds the DNS names that depend on a site. Adds each static CNAME or ALIAS record that resolves to one of
+/// those names or to an address of the site. Returns a warning if some targets could not be resolved.
 pub(super) async fn follow(
     steering: &Steering,
     values: &PlaceValues,
@@ -73,7 +74,8 @@ pub(super) async fn follow(
 /// The DNS names that have static records, or a service whose records Portolan steers.
 struct StoredNames {
     all: BTreeSet<String>,
-    /// The static CNAME and ALIAS records, by the stored name that answers for their target.
+    /// Maps a target name to the static CNAME and ALIAS records that point to it. If a wildcard record covers the
+    /// target, the key is the wildcard.
     aliases: BTreeMap<String, Vec<(ZoneName, DomainName)>>,
 }
 
@@ -83,7 +85,8 @@ impl StoredNames {
             (steering.member().state(Stale).await?, BTreeSet::new(), Vec::new());
         for prefix in [DesiredSets::PREFIX, ServicesAt::PREFIX] {
             for (key, record) in state.range(Space::Steering, prefix, "") {
-                // Names such as `_dmarc` lead to no server.
+                // Skip names with a label that starts with `_`, such as `_dmarc`, because clients do not connect to
+                // them.
                 let Some(own) = keys::parse_zone_and_name(prefix, &key)
                     .filter(|it| !it.1.as_str().split('.').any(|it| it.starts_with('_')))
                 else {
@@ -111,14 +114,15 @@ impl StoredNames {
     }
 }
 
-/// The stored name, or the nearest wildcard, that answers for a name.
+/// Finds the entry of `stored` that would answer a DNS query for `name`: the name itself, or else the closest wildcard.
 fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
     let wildcards = name.match_indices('.').map(|(at, _)| format!("*{}", &name[at..]));
     [name.to_owned()].into_iter().chain(wildcards).find(|it| stored.contains(it))
 }
 
-/// Resolves a name outside of Portolan. Returns the first stored name in its CNAME chain, or else its addresses. The
-/// chain stops at a stored name because a service can move, wherever it points at present.
+/// Resolves a name in a zone that Portolan does not manage. If its CNAME chain reaches a name that Portolan manages
+/// (`stored`), returns that name, because failover may change its addresses. Otherwise returns the addresses and the
+/// names in the chain.
 async fn resolve(
     steering: &Steering,
     name: &str,
@@ -139,7 +143,8 @@ async fn resolve(
     Some(ends)
 }
 
-/// Finds the standby sites whose host name resolves to an address of the very site that they should replace.
+/// Warns about each failover target that is not really a separate site, because its host name resolves to an address of
+/// the failing `site`.
 pub(super) fn spares_at(
     snapshot: &SteeringSnapshot,
     site: &Site,

@@ -17,7 +17,7 @@ use super::outcome::{MoveKind, Obstacle, Outcome};
 use super::survivors::Survivors;
 use crate::traffic::evacuation::{self, is_at};
 
-/// Everything that the forecast of which DNS lines move to other sites depends on.
+/// The inputs for predicting which DNS lines move to other sites when a site is lost, evacuated or returned.
 pub(crate) struct Assumptions {
     pub(crate) snapshot: SteeringSnapshot,
     pub(crate) reports: MemberReports,
@@ -25,11 +25,13 @@ pub(crate) struct Assumptions {
     pub(crate) options: SteeringOptions,
     pub(crate) scenario: Scenario,
     pub(crate) quorum: QuorumForecast,
-    /// The sites of each cluster's masters after the site's loss or move.
+    /// Where each cluster's masters are assumed to be after the site's loss or move. It is an input to the DNS
+    /// forecast.
     pub(crate) masters: DataSites,
     /// How long each cluster's failover takes, in milliseconds.
     pub(crate) failover_ms: BTreeMap<ClusterName, u64>,
-    /// The zones whose clients all get the answers of the ISP line `default`.
+    /// The zones whose DNS providers do not support ISP lines, so that all clients get the answers of the line
+    /// `default`.
     pub(crate) without_lines: BTreeSet<ZoneName>,
     pub(crate) now_ms: u64,
 }
@@ -103,12 +105,15 @@ struct Decision<'a> {
     sites: Vec<Site>,
     /// The health verdicts after the site's loss. `None` for a planned move.
     verdicts: Option<&'a LossVerdicts>,
-    /// The sites' health at the moment when the lost site's members have stopped reporting but no check has failed yet.
+    /// The sites' simulated health in the first stage of a site's loss: its members have gone silent, but no health
+    /// check has failed yet.
     earlier: Option<SnapshotHealth<'a>>,
     health: SnapshotHealth<'a>,
-    /// The sites' health once the check results of the lost site's members have expired.
+    /// The sites' simulated health in the last stage of a site's loss, when the old reports of its members have expired
+    /// and only the survivors' reports count.
     later: Option<SnapshotHealth<'a>>,
-    /// Set if the group has no quorum, so that the remaining members move lines on their own (*survivor mode*).
+    /// The model of how the remaining members would move DNS lines without a quorum (*survivor mode*). `None` if the
+    /// quorum is kept.
     survivors: Option<Survivors<'a>>,
 }
 
@@ -129,7 +134,8 @@ impl Decision<'_> {
         let nobody = Owner::default();
         let mut moves: BTreeMap<_, Vec<Family>> = BTreeMap::new();
         let mut obstacles: BTreeMap<Obstacle, BTreeSet<&LineCode>> = BTreeMap::new();
-        // A service's last-resort site may give a line an address family that it did not have before.
+        // Also include records that exist only after the failover. For example, a fallback site with IPv6 adds AAAA
+        // records to a line that had only A records.
         let added = decided
             .each()
             .filter(|it| owners.lines.contains_key(it.0) && owners.of(it.0, it.1).is_none());
@@ -174,15 +180,16 @@ impl Decision<'_> {
         }
     }
 
-    /// The sites that serve a service's lines once the health checks have failed. If members are lost too, also returns
-    /// the sites once those members' check results have expired.
+    /// Predicts which sites serve a service's DNS lines after a site's loss or move. The first result applies right
+    /// after the failure is detected. The second, present only if members are lost too, applies once their old health
+    /// reports have expired.
     fn decide(&self, service: &Service, before: &Owners) -> (Owners, Option<Owners>) {
         if let Some(survivors) = &self.survivors {
             return (survivors.take_over(service, before, &self.health), None);
         }
         let advice = self.assumed.advices.of(service.name.as_str());
-        // A service that uses the fastest site may move a line before the lost site counts as down, because the lost
-        // members' latency reports are missing.
+        // A service that picks the site with the lowest latency may switch early. The lost members stop reporting
+        // latencies, which can change the ranking before the site is declared down.
         let earlier = self.earlier.as_ref().filter(|_| service.fastest.is_some());
         let earlier = earlier.map(|it| it.assign(service, &self.sites, before, advice));
         let before = earlier.as_ref().unwrap_or(before);
@@ -205,7 +212,8 @@ impl Decision<'_> {
         by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
 
-    /// Why a DNS line stays at the site that it should leave, or away from the site that returns.
+    /// Returns why a DNS line would not move as intended: why it would not leave a lost or evacuated site, or would not
+    /// go back to a returning site.
     fn at_site(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, line, family, before, after } = *transition;
         let (site, view) = (self.site?, self.later.as_ref().unwrap_or(&self.health));
@@ -216,8 +224,8 @@ impl Decision<'_> {
                 before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
-                // Report a returning site only if it is unhealthy. If a healthy site does not get its DNS line back,
-                // the configuration has changed, which is no obstacle.
+                // The returning site would not get its DNS line back. Report that as an obstacle only if the site is
+                // unhealthy. For a healthy site, it just means that the operator has changed the configuration.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }
@@ -236,8 +244,8 @@ impl Decision<'_> {
         })
     }
 
-    /// How a site's loss or move harms a DNS line that is served by other sites: the line ends up at the service's
-    /// last-resort site, or away from the masters that the service follows.
+    /// Returns the problem with where a DNS line ends up after a site's loss or move, if any. Either it lands on the
+    /// service's last-resort site, or it is separated from the database masters that it should stay with.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

@@ -6,7 +6,7 @@ use portolan_site_model::{Dependency, DependencyKind, LineMove, MasterMove, Proo
 use portolan_steering_store::SteeringSnapshot;
 use portolan_types::{Message, message};
 
-/// One day, in milliseconds. A service without a recovery objective must recover in less than this.
+/// One day, in milliseconds: the longest acceptable recovery time for a service that sets no `max_recovery_ms`.
 const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn dependencies(

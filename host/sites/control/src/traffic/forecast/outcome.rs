@@ -13,7 +13,8 @@ pub(crate) struct Outcome {
     pub(crate) risks: Vec<Risk>,
 }
 
-/// The key that groups DNS services whose ISP line moves between sites in the same way.
+/// The key for grouping predicted DNS changes. Services are reported together if they have the same zone, ISP line, old
+/// and new sites, and timing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MoveKind {
     pub(crate) zone: ZoneName,

@@ -29,7 +29,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(30);
 /// need a request for each change.
 const MOST_SINGLE_CHANGES: u32 = 100;
 
-/// The providers of the zones that have services.
+/// The DNS providers that a failover would write to, loaded to predict their delays and risks.
 pub(crate) struct Providers<'a> {
     steering: &'a Steering,
     snapshot: &'a SteeringSnapshot,
@@ -73,7 +73,8 @@ impl<'a> Providers<'a> {
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
-    /// The providers' copies of a zone in which moving an ISP line to another site changes records.
+    /// A zone can be hosted at several DNS providers. Returns the hosted copies that this move would change: all of
+    /// them for the default line, and otherwise those that support ISP lines.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
         copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
@@ -83,8 +84,9 @@ impl<'a> Providers<'a> {
         self.snapshot.services.get(service.as_str())?.document.domain().ok()
     }
 
-    /// The moves of ISP lines between sites, each with the delays of its slowest provider. Earlier answers that point
-    /// to the site `left` may be cached for longer than the current TTL.
+    /// Returns the predicted moves of ISP lines between sites, with how long each takes at its slowest DNS provider.
+    /// `left` is the site being left. If resolvers may still cache older answers for it with a longer TTL, that time is
+    /// included.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,
@@ -97,8 +99,8 @@ impl<'a> Providers<'a> {
                 lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
-            // Check only the first service: all have the same configured TTL, so a provider raises it in the same way
-            // for all.
+            // Look up the published TTL of the first service only. All services of this move have the same configured
+            // TTL, so a provider's minimum TTL affects them equally.
             let service = self.snapshot.services.get(services[0].as_str());
             ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -132,8 +134,8 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
-        // Resolvers may still cache older answers with a longer TTL. It is not known for which name, so that time is
-        // attributed to the zone's slowest move.
+        // Resolvers may still cache older answers that had a longer TTL. Their remaining lifetime is known only per
+        // zone, so apply it to the zone's move with the longest TTL.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
@@ -143,8 +145,8 @@ impl<'a> Providers<'a> {
         Ok(all)
     }
 
-    /// Whether a member would still answer for the zones that only the provider `local` serves, once the `lost` members
-    /// are gone.
+    /// For zones hosted only on Portolan's built-in name servers, checks that at least one of those servers would
+    /// remain without the `lost` members.
     pub(super) async fn name_servers(
         &self,
         lost: &BTreeSet<MemberId>,
@@ -251,7 +253,8 @@ impl<'a> Providers<'a> {
         };
         let (provider, caps) = match &self.connected[name] {
             Ok(connected) => connected,
-            // A plugin that is still loading is no risk here: the provider's trial reports it.
+            // Do not report a DNS provider as a failover risk just because its plugin is still loading. The separate
+            // test of the provider reports that.
             Err(SteeringError::Compiling { .. } | SteeringError::Awaited { .. }) => {
                 return Ok(Vec::new());
             }

@@ -14,8 +14,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// Adds to a forecast a failed dependency for each static DNS record that points to the site and must keep working
-/// without it. If there is no such record, adds one dependency that is marked as proven.
+/// Checks for static DNS records that point to the site and would break with it, because failover does not change them.
+/// Adds a failed check to `evidence` for each, or one passed check if there are none.
 pub(super) async fn add(
     steering: &Steering,
     site: &Site,

@@ -54,7 +54,7 @@ pub(super) async fn eventually<T>(what: &str, find: impl AsyncFn() -> Option<T>)
     }
 }
 
-/// Repeats an operation while its error is transient, as a site's move plan does with its steps.
+/// Test helper: retries `attempt` until it succeeds or fails with a permanent error.
 async fn step<T>(attempt: impl AsyncFn() -> Result<T, SitesError>) -> T {
     let ended = async || {
         Some(attempt().await).filter(|it| !it.as_ref().is_err_and(SitesError::is_transient))

@@ -32,7 +32,7 @@ use crate::traffic::forecast::outcome::Outcome;
 
 /// A time that is longer than any check takes to fail, in milliseconds.
 const DETECTION_MS: u64 = 9_000;
-/// The masters that the DNS services follow are replaced at some time within this many milliseconds.
+/// The longest simulated time, in milliseconds, from a site's loss until its database masters have failed over.
 const FAILOVER_MS: u64 = 5_000;
 
 /// The sites that the DNS records point to, by service, line and record type.
@@ -106,7 +106,7 @@ struct Run {
     /// An address that is dead from the start.
     broken: Option<std::net::IpAddr>,
     victim: &'static str,
-    /// The site of the masters that the DNS services follow, before the site's loss, and after it.
+    /// Where the database masters are in this simulation: their site before the outage, and their site after it.
     masters: [&'static str; 2],
     has_lines: bool,
 }

@@ -10,7 +10,7 @@ use portolan_site_model::{Effort, ServerPair};
 use portolan_types::message;
 use tokio::time::Instant;
 
-/// How many redirects within a server are followed at most, and for how long.
+/// The maximum number of HTTP redirects to follow on one server, and the time limit for following them.
 const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 
 /// How a standby web server differs from the active server for one name.
@@ -18,10 +18,10 @@ const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 pub(super) struct Comparison {
     /// Whether the active server has a working page.
     pub(super) has_reference: bool,
-    /// Whether the active server speaks HTTP or HTTPS at the port of its health check.
+    /// The protocol, HTTP or HTTPS, that the currently serving web server was found to use on its health check port.
     pub(super) scheme: Option<Scheme>,
-    /// Whether the checked port seems to speak a protocol other than HTTP, so that its server should be visited only
-    /// rarely.
+    /// Whether the health check port seems not to speak HTTP. Such a port is retested only rarely, to avoid sending it
+    /// useless HTTP requests.
     is_foreign: bool,
     pub(super) differences: Vec<Difference>,
 }
@@ -43,7 +43,8 @@ fn usual(port: u16) -> Option<Scheme> {
     [Scheme::Http, Scheme::Https].into_iter().find(|it| it.port() == port)
 }
 
-/// Compares the two servers of a pair for one host name. `last` is the scheme that the previous comparison found.
+/// Requests `host` from a standby web server and from the active one, and returns the differences. `last` is the
+/// protocol (HTTP or HTTPS) detected last time, used as a hint.
 pub(super) async fn compare(
     visitor: &Prober,
     pair: &ServerPair,
@@ -93,8 +94,8 @@ async fn at_port(
         Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
         None => visitor.explore(active, host).await?,
     };
-    // A port without a health check may belong to another application on the machine, so it must show that it serves
-    // this host name, by its certificate or its HTTP status.
+    // Ports without a health check, such as 80 and 443, may belong to another application. Compare such a port only if
+    // the active server's certificate or HTTP status shows that it serves this host name.
     let is_served = match &theirs.certificate {
         Some(certificate) => is_checked || certificate.has_name,
         None => {

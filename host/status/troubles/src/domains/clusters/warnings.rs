@@ -29,7 +29,8 @@ pub(super) fn summarise<'a>(
     lines
 }
 
-/// The words of a warning without its addresses and numbers.
+/// The key for grouping similar cluster warnings: the warning's words, without those that contain digits, such as
+/// addresses.
 fn kind(warning: &str) -> Vec<&str> {
     let words = warning.split(' ');
     words.filter(|word| !word.bytes().any(|it| it.is_ascii_digit())).collect()

@@ -18,7 +18,8 @@ const RETRY: Duration = Duration::from_secs(5);
 /// changed.
 type Asked = (String, DomainName, Revision);
 
-/// When the new answers were first served, in milliseconds, and whether the name servers confirmed that.
+/// When a zone's name servers began to serve a service's changed records, in milliseconds, and whether a query
+/// confirmed that.
 type When = (u64, bool);
 
 #[derive(Default)]

@@ -10,8 +10,8 @@ use super::judge::{Cause, Served};
 use super::{is_kept, subject, ttl_ms};
 use crate::recorder::shards::Stall;
 
-/// How long a DNS answer is remembered after it expires, in milliseconds. A server is declared down only some time
-/// after it failed, and the answer may have been in use in between.
+/// How long outage accounting keeps an expired DNS answer, in milliseconds. Failures are detected late, so the answer
+/// may yet turn out to have pointed to a dead server.
 const VERDICT_MS: u64 = 30_000;
 /// The uncertainty of a failure's start time, in milliseconds. The recorded start is the last good probe, and the real
 /// start may be this much later.
@@ -23,9 +23,10 @@ pub(super) enum Servers {
     Sites(Owners),
     /// The master of a cluster, or the active instance of a resource.
     Database,
-    /// Unknown sites, which served the service under an earlier leader.
+    /// The DNS answer dates from before this leader took over, so it is not known which sites it points to.
     Unseen,
-    /// A replaced master, or the target of a wrong DNS answer. Such a server never counts as recovered.
+    /// The DNS answer points to a wrong server, such as a demoted master. It counts as an outage until the answer
+    /// expires, even if that server is healthy.
     Lost,
 }
 
@@ -33,9 +34,10 @@ pub(super) enum Servers {
 pub(super) enum Phase {
     /// The current answer, which Portolan wants clients to get.
     Present,
-    /// The answer was replaced at this revision and time, and the name servers may still give it.
+    /// Portolan decided on a newer DNS answer at this store revision and time, but the name servers may still serve
+    /// this old one.
     Replaced(Revision, u64),
-    /// Resolvers may keep the answer until this time.
+    /// The name servers have stopped serving this old DNS answer, but resolvers may cache it until this time.
     Expiring(u64),
 }
 
@@ -89,8 +91,8 @@ impl Exposure {
         self.former.iter().any(|it| matches!(it.phase, Phase::Replaced(..)))
     }
 
-    /// Updates the current DNS answer to the servers that are chosen now. In a zone that Portolan only watches, no
-    /// records change, so clients keep getting the original servers.
+    /// Notes that the service's DNS records should now point to `servers`, and keeps track of the old answer while
+    /// clients may still get it. In a watch-only zone no records change, so clients keep getting the old answer.
     pub(super) fn lead_to(
         &mut self,
         servers: Servers,
@@ -108,8 +110,8 @@ impl Exposure {
         } else {
             let former =
                 std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
-            // Merge older healthy DNS answers into the answer being replaced if it has all their addresses, so that a
-            // flapping service does not accumulate duplicates.
+            // Drop an older healthy DNS answer if the answer that was just superseded contains all its addresses. This
+            // keeps the list short for a flapping service.
             let is_covered = |it: &mut Answer| {
                 it.cause.is_none()
                     && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))
@@ -123,7 +125,8 @@ impl Exposure {
         }
     }
 
-    /// Adds a replaced DNS answer that counts as pointing to a dead server until it expires.
+    /// Notes an outdated DNS answer that points to a wrong server, such as a demoted master. The service counts as down
+    /// until that answer expires from caches.
     pub(super) fn lose(&mut self, cause: Cause, phase: Phase) {
         self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
     }
@@ -155,8 +158,9 @@ impl Exposure {
         last_ms
     }
 
-    /// Records the service's availability. `judge` returns `None` for servers whose state is unchanged. `passing_ms` is
-    /// the time since which servers just declared up have passed their checks.
+    /// Records whether the service is up, based on all DNS answers that clients may still have. The callback `judge`
+    /// gives the health of an answer's servers, or `None` if unchanged. `passing_ms` is when recovered servers began to
+    /// pass their health checks.
     pub(super) fn record(
         &mut self,
         ledger: &mut Ledger,

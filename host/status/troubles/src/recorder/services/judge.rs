@@ -59,7 +59,8 @@ impl<'a> Judge<'a> {
         Self { view, observed_resources, known: HashMap::new() }
     }
 
-    /// The health of the servers in a DNS answer. `None` for `Servers::Lost`, whose state no check can change.
+    /// The health of the servers that a DNS answer points to. `None` if the answer is already known to be wrong
+    /// (`Servers::Lost`), so that health checks do not matter.
     pub(super) fn servers(
         &mut self,
         ledger: &Ledger,

@@ -1,4 +1,5 @@
-//! Reconstructs the DNS answers that clients may have cached when a new leader first looks at a service.
+//! After a change of leader, reconstructs which old DNS answers clients may still have cached, so that the new leader
+//! measures outages correctly.
 
 use portolan_lines::Service;
 use portolan_steering_store::SteeringSnapshot;
@@ -10,9 +11,9 @@ use super::{is_kept, servers_of, subject, ttl_ms};
 use crate::recorder::inheritance::FormerOwners;
 use crate::recorder::shards::Stall;
 
-/// Reconstructs, for a new leader, the DNS answers that a service's clients may have cached. `recorded` is the DNS
-/// steering state when the timeline was last written. `replaced` is the phase given to an old answer that the name
-/// servers may still serve.
+/// After a change of leader, reconstructs which DNS answers a service's clients may have cached. `recorded` is the DNS
+/// steering state as of the previous leader's last timeline write. Old answers that name servers may still serve get
+/// the status `replaced`.
 pub(super) fn exposure<'a>(
     ledger: &Ledger,
     judge: &mut Judge<'a>,
