@@ -175,8 +175,8 @@ impl Recorder {
                 recording = None;
             }
             if recording.is_none() {
-                // No incidents are available, because the timeline is not being recorded. Publish an empty list, so that
-                // the notifier sends each problem as its own alarm instead of waiting for an incident.
+                // No incidents are available, because the timeline is not being recorded. Publish an empty list, so
+                // that the notifier sends each problem as its own alarm instead of waiting for an incident.
                 self.bulletin.send_replace((began, Arc::default()));
             }
             sleep(INTERVAL.max(took * REST_FACTOR)).await;
