@@ -12,8 +12,8 @@ use subtle::ConstantTimeEq;
 
 use crate::options::SentinelOptions;
 
-/// The networks that may connect without TLS, and the digest of their password. The password is not an API token, so an
-/// eavesdropper gains only the addresses of nodes.
+/// The networks that may connect to the Sentinel port without TLS, and the digest of their password. That password is
+/// not an API token, so an eavesdropper can use it only to ask for the addresses of Redis nodes.
 pub struct ClearText {
     networks: Vec<IpNet>,
     password: Option<[u8; 32]>,

@@ -18,7 +18,7 @@ use crate::error::KvError;
 use crate::kv::Kv;
 use crate::lease::{GRANTED, Lease, LeaseId, RENEWED};
 
-/// The delay before expiry is tried again after an error of the store.
+/// How long to wait before retrying to delete an expired lease, after an error of the store.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many leases may be expired concurrently.
 const AT_ONCE: usize = 256;

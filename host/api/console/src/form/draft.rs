@@ -157,8 +157,8 @@ pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_global("trouble_kinds", portolan_types::TroubleKind::NAMES.to_vec());
 }
 
-/// Records in the template's state whether the form being rendered is the one that was submitted, so that the fields
-/// rendered next can look that up. `None` marks the end of the form.
+/// Tells the fields that are rendered next whether their form is the one that the user has submitted. A template calls
+/// this with `None` when it leaves the form.
 fn enter_form(state: &State, is_sent: Option<bool>) {
     state.set_temp(IS_SENT, is_sent.into());
 }

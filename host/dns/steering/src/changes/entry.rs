@@ -133,7 +133,7 @@ pub(crate) fn time_in(key: &str) -> u64 {
     time().unwrap_or(0)
 }
 
-/// The key prefix of the parts of the history entry with this key.
+/// A large history entry is stored in chunks. Returns the prefix of their store keys, for the entry stored at `key`.
 pub(crate) fn parts_of(key: &str) -> String {
     let rest = key.strip_prefix(keys::CHANGES).unwrap_or(key);
     format!("{}{rest}/", keys::CHANGE_PARTS)

@@ -31,7 +31,7 @@ pub struct PlacedNode {
 /// Where the nodes of sharded clusters are, according to the store.
 #[async_trait]
 pub trait Clusters: Send + Sync {
-    /// The addresses of the nodes that a service follows.
+    /// The IP addresses of the database nodes that a service's DNS records should point to.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
 
     /// Completes when the IP address behind a database node's host name may have changed. Watching the store does not

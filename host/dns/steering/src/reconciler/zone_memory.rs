@@ -164,8 +164,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Records which record sets still need a change at the provider: among the domain names in `scope`, exactly those
-    /// in `keys`. Returns how many need a change in the whole zone.
+    /// Records which record sets still need a change at the provider. For the domain names in `scope`, `keys` replaces
+    /// what was recorded before. Returns how many record sets need a change in the whole zone.
     pub(crate) fn left(&mut self, scope: &Scope, keys: impl Iterator<Item = RecordKey>) -> usize {
         for key in Vec::from_iter(scope.entries(&self.pending).map(|(key, ())| key.clone())) {
             self.pending.remove(&key);
