@@ -189,6 +189,12 @@ async fn obstacles_to_a_safe_patroni_promotion_are_reported_beforehand() {
     shop.configure(json!({"pause": true})).await;
     shop.is_warned("Patroni is paused").await;
     patroni.tag(West, &json!({"nosync": true})).await.unwrap();
+    // Until the tag is in Patroni's store, the primary would make the replica a synchronous standby.
+    eventually("the primary sees the tag", async || {
+        let members = patroni.call(East, "GET", "/cluster", &Value::Null).await?;
+        members.contains("nosync").then_some(()).ok_or(members)
+    })
+    .await;
     shop.configure(json!({"pause": null, "synchronous_mode": true})).await;
     shop.is_warned("is no synchronous standby").await;
     shop.configure(json!({"synchronous_mode": null})).await;
