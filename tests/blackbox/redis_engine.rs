@@ -166,6 +166,29 @@ async fn redis_engine_a_silent_master_is_passed_over_only_if_its_writes_are_give
     assert_eq!(shard.servers[0].follows().await, None);
 }
 
+#[tokio::test]
+async fn redis_engine_a_restarted_master_is_passed_over_only_if_it_has_no_new_writes() {
+    let mut shard = Shard::new(Flavour::Valkey9).await;
+    shard.fail_over_by_hand(1).await;
+    shard.engine.hold(&access(&shard.servers[0])).await.unwrap();
+    let topology = shard.appointed();
+    let takes_write = async |master: &RedisServer| {
+        let reply = master.try_call(&["SET", "key", "value"]).await?;
+        (reply == Resp::ok()).then_some(()).ok_or(format!("{reply:?}"))
+    };
+
+    shard.servers[1].kill();
+    shard.servers[1].restart().await;
+    eventually("the master takes a write", async || takes_write(&shard.servers[1]).await).await;
+    assert_eq!(shard.push(0, &topology, false).await, Ok(Pushed::MasterIsBack));
+    shard.master_is(1).await.unwrap();
+    takes_write(&shard.servers[1]).await.unwrap();
+
+    shard.servers[1].kill();
+    shard.servers[1].restart().await;
+    shard.gets_its_place_back(&topology, false).await;
+}
+
 /// A master that took over by itself and then died is replaced, although none was appointed: with one shard
 /// there is no other master to vote.
 #[tokio::test]

@@ -67,12 +67,6 @@ impl RealStage {
         let mut nodes = shards.flat_map(|shard| shard["nodes"].as_array().unwrap());
         nodes.find(|node| node["addr"] == addr).unwrap().clone()
     }
-
-    async fn set(&self, settings: Value) {
-        let path = format!("{CLUSTER}/settings");
-        let reply = self.client().send_json("PUT", &path, &settings).await;
-        assert_eq!(reply.status, 200, "{}", reply.complaint());
-    }
 }
 
 /// With this delay a server sends its data to replicas so late that they keep their own until then.

@@ -203,13 +203,6 @@ impl Scene {
         self.group.members[0].running()
     }
 
-    /// Replaces the cluster's settings.
-    pub(crate) async fn set(&self, settings: Value) {
-        let path = format!("{CLUSTER}/settings");
-        let reply = self.client().put(&path, &settings).await;
-        assert_eq!(reply.status, 200, "{}", reply.complaint());
-    }
-
     /// Requests a failover.
     pub(crate) async fn fail_over(&self, shard: usize, body: Value) -> Reply {
         let path = format!("{CLUSTER}/shards/{shard}/failover");

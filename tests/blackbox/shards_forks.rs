@@ -82,16 +82,10 @@ impl RealStage {
         write(&self.nodes[1], "new", others).await;
     }
 
-    async fn change_settings(&self, settings: Value) {
-        let path = format!("{CLUSTER}/settings");
-        let reply = self.client().put(&path, &settings).await;
-        assert_eq!(reply.status, 200, "{}", reply.complaint());
-    }
-
     /// The leader stops probing, so it repairs nothing. Then the old master of a pair returns, and an operator
     /// sends the topology to both nodes.
     async fn returns_unwatched(&mut self) {
-        self.change_settings(json!({"probe_interval_ms": 600_000})).await;
+        self.set(json!({"probe_interval_ms": 600_000})).await;
         // Nothing shows that the last probe is over.
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;
         self.nodes[0].restart().await;
@@ -102,7 +96,7 @@ impl RealStage {
 
     /// The member probes again. A restart ends the long interval that has begun.
     async fn is_watched_again(&mut self) {
-        self.change_settings(json!({})).await;
+        self.set(json!({})).await;
         self.group.kill9_all();
         self.group.restart_all().await;
     }
@@ -259,7 +253,7 @@ async fn a_diverged_node_that_made_a_full_sync_by_itself_can_take_over_again() {
 async fn a_replica_that_is_too_far_behind_takes_over_only_when_it_is_told_to() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
-    stage.change_settings(json!({"failover_max_lag": LOST - 1})).await;
+    stage.set(json!({"failover_max_lag": LOST - 1})).await;
     stage.runs_ahead_of(&[1]).await;
     // Wait until a probe has seen the last write, and the store has it too.
     tokio::time::sleep(std::time::Duration::from_secs(12)).await;

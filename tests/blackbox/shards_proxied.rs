@@ -92,9 +92,7 @@ async fn value(node: &RedisServer, key: &str) -> Option<String> {
 async fn a_slow_master_that_answers_within_a_long_probe_timeout_stays() {
     needs_kvrocks!();
     let (stage, proxies) = proxied(1, 2).await;
-    let settings = json!({"probe_timeout_ms": 20_000, "failover_after": 1});
-    let reply = stage.client().put(&format!("{CLUSTER}/settings"), &settings).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    stage.set(json!({"probe_timeout_ms": 20_000, "failover_after": 1})).await;
     stage.probed().await;
     proxies[0].treat(|words| match is(words, &["INFO"]) {
         true => Delay(Duration::from_millis(3_500)),

@@ -121,6 +121,12 @@ impl ManagedCluster {
         self.group.client(running[0])
     }
 
+    /// Replaces the cluster's settings.
+    pub async fn set(&self, settings: Value) {
+        let reply = self.client().put(&format!("{CLUSTER}/settings"), &settings).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+    }
+
     /// All events so far.
     pub async fn events(&self) -> Result<Vec<Value>, String> {
         let path = format!("{CLUSTER}/events");

@@ -220,6 +220,7 @@ cluster-nothing-changed-force = { $addr } { $reason }；未做任何变更：若
 cluster-nothing-was-changed = { $addr } { $text }；未做任何更改
 cluster-now-managed = Portolan 从现在起管理该集群
 cluster-now-watched = Portolan 从现在起仅观察该集群
+cluster-old-master-is-back = 旧主节点已重启，并接受了写入，故障转移会丢失这些写入
 cluster-once-sent-these-slots-node = { $source } 曾把这些槽位迁给节点 { $holder }，而后者并未接管，前者现在也禁止写入它们。键仍在前者：请从它迁出任意其他槽位以解除限制，然后恢复本任务
 cluster-only-another-node-master = 只有 { $addr } 有这些写入，而主节点是另一个节点
 cluster-only-redis-valkey = 仅适用于 Redis 和 Valkey

@@ -27,6 +27,9 @@ pub enum Pushed {
     Unchanged,
     /// The node has writes that its shard does not have.
     Strayed(StrayWrites),
+    /// The replica has not taken over, because the master that it was to replace has restarted and has accepted writes
+    /// since. A takeover would lose them, so the failover must be reverted.
+    MasterIsBack,
 }
 
 /// Writes that only one node has. Once that node follows its master, they can no longer be detected.

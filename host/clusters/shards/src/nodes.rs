@@ -26,6 +26,7 @@ mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{
@@ -159,7 +160,7 @@ impl Nodes {
             username: node.username.clone(),
             password: self.secrets.open(node)?,
             tls: self.secrets.tls(cluster.sealed_tls.as_ref())?,
-            patience: self.options.with(&cluster.settings).probe_timeout(),
+            patience: self.probe_timeout(cluster),
         })
     }
 
@@ -182,13 +183,17 @@ impl Nodes {
         })
     }
 
+    fn probe_timeout(&self, cluster: &Cluster) -> Duration {
+        self.options.with(&cluster.settings).probe_timeout()
+    }
+
     /// Waits for a node's answer for at most the cluster's probe timeout.
     pub(crate) async fn in_time<T>(
         &self,
         cluster: &Cluster,
         answer: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
-        let patience = self.options.with(&cluster.settings).probe_timeout();
+        let patience = self.probe_timeout(cluster);
         timeout(patience, answer).await.unwrap_or_else(|_| Err(NodeError::timed_out(patience)))
     }
 

@@ -94,7 +94,11 @@ impl Redis {
         let is_lost = is_gone
             || is_given_up && found == OldMaster::Silent && !self.probe(node).await?.is_linked;
         match found {
-            OldMaster::Itself if is_decided => self.hand_over(node, &node.to(addr), topology).await,
+            OldMaster::Itself if is_decided => {
+                let may_stay = topology.appointed.contains(&view.me().id)
+                    && !is_known_to_lack_data(&old.id, topology);
+                self.hand_over(node, &node.to(addr), topology, may_stay).await
+            }
             OldMaster::Itself => Err(replaced_by(addr)),
             OldMaster::Silent if old.is_there() && !is_lost && !self.has_ended(addr).await => {
                 Err(NodeError::Refused(message!(
@@ -135,13 +139,17 @@ impl Redis {
         }
     }
 
+    /// Promotes a replica whose master answers. With `may_stay`, a master that has restarted and accepted writes is
+    /// not replaced: nobody has checked its data yet, and it may have everything.
     async fn hand_over(
         &self,
         node: &NodeAccess,
         old: &NodeAccess,
         topology: &Topology,
+        may_stay: bool,
     ) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
+        let may_have_writes = theirs.as_ref().is_ok_and(|it| it.role == Role::Master);
         // Do not ask a restarted master to hand over to its replica: the replica would first copy the master's data,
         // however little is left.
         let has_restarted = match theirs {
@@ -152,6 +160,10 @@ impl Redis {
             // Keep the replica from reconnecting during the failover: an election takes long enough for a full copy
             // from the restarted master.
             let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
+            if may_stay && may_have_writes && !self.fence_if_unwritten(old).await? {
+                // The replica stays disconnected until the leader has checked the master's data.
+                return Ok(Pushed::MasterIsBack);
+            }
             let forced = self.force_failover(node, topology).await;
             if is_held_here {
                 self.restore_password(node).await?;
@@ -164,6 +176,22 @@ impl Redis {
             self.restore_password(node).await?;
         }
         self.switch_in_turn(node, old, Some(topology), &mut None).await
+    }
+
+    /// Fences a restarted master unless it has accepted writes since its start. Returns whether it has accepted none.
+    async fn fence_if_unwritten(&self, master: &NodeAccess) -> Result<bool, NodeError> {
+        // Fence before counting, so that the count is final. A user who may not change settings gets only the count.
+        if let Err(error) = self.fence_master(master).await
+            && !matches!(error, NodeError::Refused(_))
+        {
+            return Err(error);
+        }
+        let is_unwritten = self.count_since_start(master).await?.writes == 0;
+        if !is_unwritten {
+            // The next topology also lifts the fence, so a failure can be ignored.
+            let _ = self.lift_fence(master).await;
+        }
+        Ok(is_unwritten)
     }
 
     /// Pauses a master, and promotes its replica once the replica has all writes. `stall` receives the length of the
@@ -375,6 +403,12 @@ impl Redis {
 pub(super) fn has_given_up_master(view: &GossipView, topology: &Topology) -> bool {
     let master = view.me().master.as_ref();
     topology.histories.iter().any(|it| Some(&it.id) == master && it.shared_up_to.is_some())
+}
+
+/// Whether the master is replaced because it restarted with less data, and not because it was down.
+fn is_known_to_lack_data(master: &NodeId, topology: &Topology) -> bool {
+    let history = topology.histories.iter().find(|it| it.id == *master);
+    history.is_some_and(|it| it.shared_up_to == Some(0) || it.is_recorded)
 }
 
 fn replaced_by(master: &NodeAddr) -> NodeError {

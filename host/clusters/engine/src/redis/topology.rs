@@ -65,7 +65,7 @@ impl Redis {
             && self.is_held(node).await == Ok(false)
             && self.invalidate_password(node).await.is_ok();
         let pushed = self.align(node, view, member, topology, force).await;
-        if is_held_here || is_exposed && pushed.is_ok() {
+        if pushed != Ok(Pushed::MasterIsBack) && (is_held_here || is_exposed && pushed.is_ok()) {
             self.restore_password(node).await?;
         }
         pushed
@@ -92,6 +92,9 @@ impl Redis {
             self.place(node, &view, member, topology, force)
         );
         let placed = placed?;
+        if placed == Pushed::MasterIsBack {
+            return Ok(placed);
+        }
         watched?;
         if met == Pushed::Changed {
             self.hears_of_all(node, topology).await?;
@@ -137,7 +140,7 @@ impl Redis {
             (None, Role::Slave) => self.free(node, view, topology, force).await?,
             (None, Role::Master) => self.claim(node, view, member, topology).await?,
         };
-        Ok(if followed == Pushed::Changed { followed } else { placed })
+        Ok(if placed == Pushed::Unchanged { followed } else { placed })
     }
 
     /// Lifts a node's fence, and sets its `min-replicas-to-write` to the topology's value, if there is one.

@@ -189,6 +189,10 @@ impl Nodes {
             self.record_originals(cluster_ref, cluster, node).await?;
         }
         let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
+        if pushed == Pushed::MasterIsBack {
+            let reason = self.keep_returned_master(cluster_ref, cluster, node).await?;
+            return Err(ShardsError::Unavailable(reason));
+        }
         self.restore_unneeded(cluster_ref, cluster, node).await?;
         if node.is_appointed() {
             self.confirm_successor(cluster_ref, node).await?;
@@ -226,6 +230,38 @@ impl Nodes {
             // that writes may be lost.
             let _ = cleared.await;
         }
+    }
+
+    /// Reverts the failover to `successor`, because the old master has restarted and accepted writes in the meantime.
+    /// The leader then checks that master's data as after any restart. Returns the reason.
+    async fn keep_returned_master(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        successor: &Node,
+    ) -> Result<Message, ShardsError> {
+        let reason = message!(
+            "cluster-old-master-is-back",
+            "the old master has restarted, and has accepted writes that the failover would lose"
+        );
+        let index = cluster.find_node(successor.id.as_str())?.0;
+        let reverted = self.store.update(cluster_ref, |stored| {
+            // A later version may have chosen the same successor again, after that check.
+            let is_current = stored.version == cluster.version;
+            let old = is_current.then(|| stored.revert_failover(index, &successor.id)).flatten();
+            let event = |old: Node| {
+                let text = message!(
+                    "cluster-not-taken-over-shard-still-master",
+                    "{addr} has not taken over shard {index}, and {master_addr} is still its master: {reason}",
+                    addr = successor.addr,
+                    master_addr = old.addr
+                );
+                (EventKind::FailoverRefused, text)
+            };
+            Ok(Vec::from_iter(old.map(event)))
+        });
+        reverted.await?;
+        Ok(reason)
     }
 
     /// Fails while the chosen master of a replica set has not taken over. Replicas must not follow it yet, because its

@@ -367,8 +367,8 @@ impl Failover<'_> {
         let after = self.commit(|cluster| {
             let loss = cluster.shards[self.index].loss.as_ref();
             let was_restarted = loss.is_some_and(|loss| loss.kept_by.is_some());
-            if was_restarted {
-                cluster.doubt_history(&self.master.id, 0, true);
+            if was_restarted || taken.is_some() {
+                cluster.doubt_history(&self.master.id, 0, store.is_upgraded());
             } else if cluster.uses_gossip() && store.is_upgraded() {
                 // The old master may be alive and still accepting writes, so record that its data may diverge after the
                 // promoted replica's sequence number.

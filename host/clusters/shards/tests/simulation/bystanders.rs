@@ -91,10 +91,6 @@ fn run(seed: u64, defect: Option<Defect>) -> Option<String> {
     })
 }
 
-fn access(addr: &NodeAddr) -> NodeAccess {
-    NodeAccess::new(addr.clone())
-}
-
 impl Driver {
     async fn run(mut self) {
         let stage = self.stage.clone();
@@ -160,11 +156,15 @@ impl Driver {
             };
             Topology { version, members: vec![me], ..Topology::default() }
         };
-        twin.push(&access(&addr), &id, &alone(1, SlotSet::all()), false).await.unwrap();
+        twin.push(&NodeAccess::new(addr.clone()), &id, &alone(1, SlotSet::all()), false)
+            .await
+            .unwrap();
         for number in 0..self.random.random_range(1..500) {
             twin.write(&addr, &format!("theirs-{number}"), "theirs").unwrap();
         }
-        twin.push(&access(&addr), &id, &alone(2, SlotSet::default()), false).await.unwrap();
+        twin.push(&NodeAccess::new(addr.clone()), &id, &alone(2, SlotSet::default()), false)
+            .await
+            .unwrap();
         if self.random.random_ratio(2, 3) {
             twin.delete_topology(&addr);
         }
@@ -211,7 +211,11 @@ impl Driver {
         theirs.version += LEAD;
         stage.trace.note(format!("a rival pushes version {}", theirs.version));
         for member in &theirs.members {
-            stage.twin.push(&access(&member.addr), &member.id, &theirs, false).await.unwrap();
+            stage
+                .twin
+                .push(&NodeAccess::new(member.addr.clone()), &member.id, &theirs, false)
+                .await
+                .unwrap();
         }
         sleep(self.up_to_ms(3_000)).await;
         if self.random.random() {

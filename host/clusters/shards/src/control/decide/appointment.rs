@@ -2,7 +2,8 @@
 //! client was sent to that replica and no other node was told to follow it. The next probe rounds try another replica.
 //!
 //! In the cluster mode of Redis and Valkey, a failover is also reverted if a late takeover would destroy data: the
-//! successor was restarted, or the successor is down and the old master serves clients again.
+//! successor was restarted, or the successor is down and the old master serves clients again. Whether a restarted old
+//! master has new writes is checked at the takeover itself: see `Pushed::MasterIsBack`.
 
 use portolan_engine::{NodeError, Role};
 use portolan_types::{ToMessage as _, message};

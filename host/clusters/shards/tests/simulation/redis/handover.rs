@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_engine::simulated::{Cut, Damage, Release};
-use rand::SeedableRng;
+use portolan_engine::simulated::{Cut, Damage, Persistence, Release, ServerId};
 use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use tokio::time::{sleep, timeout};
 
 use super::layout::Layout;
@@ -51,12 +51,7 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
     world.set_cut(master, Some(Cut::FromAll));
     world.kill(master);
     world.damage(master, Damage::AllData);
-    let decided = async {
-        while stage.master(0) == Some(master) {
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(Duration::from_secs(60), decided).await.unwrap();
+    is_replaced(stage, master).await;
     sleep(Duration::from_millis(50) + up_to_ms(&mut random, 400)).await;
     world.set_cut(master, None);
     world.restart(master);
@@ -66,10 +61,47 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-/// The seeds for which the test `story` fails on one master with one replica.
+/// The master restarts with all its data just as its failover is stored. The takeover is delayed until that master has
+/// accepted writes, either because the master stalls or because the leader dies.
+async fn return_whole(stage: &Arc<RedisStage>, mut random: StdRng) {
+    stage.create(&mut random).await;
+    let clients = clients::start(stage, &mut random);
+    sleep(WARM_UP).await;
+    let (world, master) = (&stage.world, stage.master(0).unwrap());
+    world.kill(master);
+    is_replaced(stage, master).await;
+    world.restart(master);
+    let delay = Duration::from_millis(2_500) + up_to_ms(&mut random, 2_000);
+    if random.random() {
+        stage.trace.note(format!("{master} is back, and stalls for {delay:?}"));
+        world.set_stalled(master, true);
+        sleep(delay).await;
+        world.set_stalled(master, false);
+    } else {
+        stage.trace.note(format!("{master} is back, and no member leads for {delay:?}"));
+        stage.elect(delay);
+    }
+    sleep(WARM_UP).await;
+    drop(clients);
+    if recovery::comes_to_rest(stage).await {
+        stage.trace.check(audit::nothing_is_lost(stage));
+    }
+}
+
+/// Waits until a failover from `master` is stored.
+async fn is_replaced(stage: &RedisStage, master: ServerId) {
+    let decided = async {
+        while stage.master(0) == Some(master) {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), decided).await.unwrap();
+}
+
+/// The seeds for which the test `story` fails on one master with one replica. `adjust` changes the seed's layout.
 fn failing(
     count: u64,
-    is_clustered: bool,
+    adjust: impl Fn(&mut Layout),
     story: impl AsyncFn(&Arc<RedisStage>, StdRng),
 ) -> Vec<u64> {
     let fails = |seed: &u64| {
@@ -77,7 +109,8 @@ fn failing(
             let mut random = StdRng::seed_from_u64(*seed);
             // Use the layout of the Sentinel scenario, because it has one shard.
             let mut layout = Layout::choose(Release::Redis7, Scenario::Sentinels, &mut random);
-            (layout.per_shard, layout.setup.is_clustered) = (2, is_clustered);
+            layout.per_shard = 2;
+            adjust(&mut layout);
             let stage = Arc::new(RedisStage::new(*seed, layout, None));
             story(&stage, random).await;
             stage.end_tasks();
@@ -89,10 +122,19 @@ fn failing(
 
 #[test]
 fn no_node_follows_a_successor_that_was_given_up() {
-    assert_eq!(failing(60, false, stall_successor), [0_u64; 0]);
+    assert_eq!(failing(60, |_| (), stall_successor), [0_u64; 0]);
 }
 
 #[test]
 fn a_lost_machine_that_returns_during_the_takeover_is_not_copied() {
-    assert_eq!(failing(40, true, return_empty), [0_u64; 0]);
+    assert_eq!(failing(40, |it| it.setup.is_clustered = true, return_empty), [0_u64; 0]);
+}
+
+#[test]
+fn a_late_takeover_does_not_lose_the_writes_of_a_master_that_is_back() {
+    let keeps_all = |it: &mut Layout| {
+        (it.setup.is_clustered, it.setup.persistence) = (true, Persistence::AppendOnly);
+        it.most_lag_ms = 0;
+    };
+    assert_eq!(failing(20, keeps_all, return_whole), [0_u64; 0]);
 }

@@ -118,11 +118,9 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Flag the old master, so that its writes are blocked when it is next sent a topology. Writes that it
-            // accepted after this point would be lost and missing from the reported count.
-            if inputs.is_upgraded {
-                plan.cluster.doubt_history(&master.id, 0, true);
-            }
+            // Flag the old master, so that it is replaced although it has new writes, and is fenced when it is next
+            // sent a topology. Writes that it accepted after this point would be missing from the reported count.
+            plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             plan.events.extend(taken_since_start(index, master, writes));
         }
