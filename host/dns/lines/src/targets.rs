@@ -1,6 +1,6 @@
 //! The targets of health checks: the addresses of sites and services, and members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use portolan_dns::Family;
@@ -144,8 +144,15 @@ pub fn all<'a>(
             add(Some(target), message!("line-site", "the site {code}", code = site.code));
         }
     }
+    let positions = BTreeMap::from_iter(sites.iter().enumerate().map(|(at, it)| (&it.code, at)));
     for service in services.filter(|service| service.check.is_some()) {
-        for site in sites.iter().filter(|site| service.runs_at(&site.code)) {
+        let own: Vec<&Site> = if service.runs_everywhere() {
+            sites.to_vec()
+        } else {
+            let named = service.named_sites().filter_map(|(_, code)| positions.get(code));
+            BTreeSet::from_iter(named).into_iter().map(|at| sites[*at]).collect()
+        };
+        for site in own.into_iter().filter(|site| service.runs_at(&site.code)) {
             let families = service.types.iter().map(|rtype| rtype.family());
             for address in families.flat_map(|family| addresses(site, family, known)) {
                 let target = of_service_at(service, site, *address);

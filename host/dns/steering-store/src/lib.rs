@@ -144,6 +144,31 @@ impl SteeringStore {
         stored.collect()
     }
 
+    /// The stored sites that a service names, or all sites if it runs at every one, in the order of
+    /// [`Self::load_sites`].
+    pub async fn load_sites_of(
+        &self,
+        service: &Service,
+        consistency: Consistency,
+    ) -> Result<Vec<Site>, SteeringError> {
+        if service.runs_everywhere() {
+            return Ok(self
+                .load_sites(consistency)
+                .await?
+                .into_iter()
+                .map(|it| it.document)
+                .collect());
+        }
+        let (mut sites, mut consistency) = (Vec::new(), consistency);
+        let named = BTreeSet::from_iter(service.named_sites().map(|(_, code)| keys::site(code)));
+        for key in named {
+            sites.extend(self.load::<Site>(&key, consistency).await?.map(|it| it.document));
+            // The first read has brought the local replica up to date.
+            consistency = Consistency::Stale;
+        }
+        Ok(sites)
+    }
+
     /// All services, by name, as stored.
     pub async fn load_services(
         &self,

@@ -5,7 +5,7 @@ mod feed;
 mod health;
 mod service_health;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use bytes::Bytes;
@@ -317,6 +317,20 @@ impl SteeringSnapshot {
     pub fn all_sites(&self) -> Vec<Site> {
         let sites = self.sites.values();
         sites.map(|stored| stored.document.clone()).collect()
+    }
+
+    /// The only sites that can matter to a service, by code: those that it names, and those that serve its lines now.
+    /// `None` if the service runs at every site, so that a caller can share [`Self::all_sites`] among such services.
+    pub fn own_sites(&self, service: &Service) -> Option<Vec<Site>> {
+        if service.runs_everywhere() {
+            return None;
+        }
+        let lines = self.owners.get(service.name.as_str()).map(|it| it.document.lines.values());
+        let serving =
+            lines.into_iter().flatten().flat_map(|it| it.values()).flat_map(|it| &it.sites);
+        let codes = service.named_sites().map(|(_, code)| code).chain(serving);
+        let keys = BTreeSet::from_iter(codes.map(|it| it.as_str().to_ascii_lowercase()));
+        Some(keys.iter().filter_map(|key| Some(self.sites.get(key)?.document.clone())).collect())
     }
 
     /// The weights of the sites that have one.

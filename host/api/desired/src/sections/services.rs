@@ -1,5 +1,6 @@
 //! The section for DNS services.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use portolan_access::{Scope, Target, Verb};
@@ -111,10 +112,9 @@ impl Managed for ServiceResource {
     }
 
     async fn warning(state: &DesiredState, view: &Self::View) -> Option<Message> {
-        state
-            .steering
-            .health
-            .obstacle_of(&view.service, &state.steering.store.snapshot().all_sites())
+        let snapshot = state.steering.store.snapshot();
+        let sites = snapshot.own_sites(&view.service).unwrap_or_else(|| snapshot.all_sites());
+        state.steering.health.obstacle_of(&view.service, &sites)
     }
 
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
@@ -265,10 +265,12 @@ impl Section for ServiceResource {
             let store = &context.state.steering.store;
             let sites = store.load_sites(Stale).await?;
             let services = store.load_services(Stale).await?;
-            let sites: Vec<Site> = sites.into_iter().map(|it| it.document).collect();
+            let sites = sites.into_iter().map(|it| it.document);
+            let sites: Vec<Site> = sites.filter(|it| it.host.is_some()).collect();
             let services: Vec<&Service> = services.iter().map(|it| &it.document).collect();
+            let by_name = BTreeMap::from_iter(services.iter().map(|it| (it.name.as_str(), *it)));
             let conflicts = changes.iter().enumerate().filter_map(|(index, change)| {
-                let service = services.iter().find(|it| it.name.as_str() == change.name)?;
+                let service = by_name.get(change.name.as_str())?;
                 let conflict = host_conflict(service, &sites, &services)?;
                 Some((index, InvalidField::new("target", conflict)))
             });

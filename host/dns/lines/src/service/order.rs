@@ -59,6 +59,13 @@ impl Service {
         self.is_regular(code) || self.is_last_resort(code)
     }
 
+    /// Whether the service runs at every site. Otherwise it runs only at sites among [`Self::named_sites`], so that
+    /// callers need not look at any other.
+    pub fn runs_everywhere(&self) -> bool {
+        self.primary.is_none()
+            && matches!(&self.target, Target::Sites(SitesTarget { sites: SiteChoice::All(_) }))
+    }
+
     /// Whether the service runs at a site normally, rather than only while no other site is healthy (`last_resort`).
     pub fn is_regular(&self, code: &SiteCode) -> bool {
         let is_chosen = |primary| primary == code || self.spares.contains(code);

@@ -26,7 +26,7 @@ pub(super) async fn record_of(
     if records.is_empty() {
         return Ok(None);
     }
-    let lines = service_lines(service, &sites(store).await?);
+    let lines = service_lines(service, &store.load_sites_of(service, Stale).await?);
     Ok(records.iter().position(|Desired { key, .. }| {
         service.domain().is_ok_and(|name| name == key.name)
             && lines.contains(&key.line)
@@ -45,11 +45,10 @@ pub(super) async fn check_hosts_of(
     store: &SteeringStore,
     service: &Service,
 ) -> Result<(), SteeringError> {
-    let sites = sites(store).await?;
-    if sites.iter().all(|site| site.host.is_none()) {
+    if store.load_sites_of(service, Stale).await?.iter().all(|site| site.host.is_none()) {
         return Ok(());
     }
-    let snapshot = store.snapshot();
+    let (sites, snapshot) = (sites(store).await?, store.snapshot());
     let others = snapshot.services.values().map(|it| &it.document);
     let others: Vec<&Service> = others.filter(|it| it.name != service.name).collect();
     let conflict = host_conflict(service, &sites, &others);

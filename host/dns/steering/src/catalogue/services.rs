@@ -351,8 +351,8 @@ impl Services {
         if service.named_sites().next().is_none() {
             return Ok(());
         }
-        let sites = self.store.load_sites(Linearizable).await?;
-        let known: BTreeSet<_> = sites.iter().map(|stored| &stored.document.code).collect();
+        let sites = self.store.load_sites_of(service, Linearizable).await?;
+        let known: BTreeSet<_> = sites.iter().map(|site| &site.code).collect();
         let named = |code: &SiteCode| before.is_some_and(|before| before.names(code));
         let mut codes = service.named_sites();
         match codes.find(|(_, code)| !known.contains(code) && !named(code)) {

@@ -397,7 +397,11 @@ impl Sites {
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
         let member = &self.store.member;
         check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;
-        let sites = self.store.load_sites(Stale).await?;
+        // Only a site with a member can share that member with other sites.
+        let sites = match site.member {
+            Some(_) => self.store.load_sites(Stale).await?,
+            None => Vec::new(),
+        };
         let sites: Vec<&Site> = sites.iter().map(|it| &it.document).collect();
         if !uplinks::is_uplink(site, &sites) {
             return Ok(());

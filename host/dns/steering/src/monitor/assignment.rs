@@ -74,9 +74,11 @@ pub(crate) fn changed_owners(
                 && service.is_steered_like(other)
                 && snapshot.patience_s(service) == snapshot.patience_s(other)
         }) {
-            let mut after = health_view.assign(service, &sites, before, advices.of(name));
+            let own = snapshot.own_sites(service);
+            let sites = own.as_ref().unwrap_or(&sites);
+            let mut after = health_view.assign(service, sites, before, advices.of(name));
             if let Some(foreseen) = foreseen.filter(|_| after != *before) {
-                let foreseen = foreseen.assign(service, &sites, before, advices.of(name));
+                let foreseen = foreseen.assign(service, sites, before, advices.of(name));
                 writes.is_postponed |= postpone(before, &mut after, &foreseen);
             }
             if !leaves_out {

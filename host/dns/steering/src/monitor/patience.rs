@@ -27,10 +27,12 @@ impl Patience {
         }
         let (mut all, addresses) = (Self(HashMap::new()), snapshot.addresses());
         for (seconds, services) in alike {
+            let is_everywhere = services.iter().any(|it| it.runs_everywhere());
+            let used = BTreeSet::from_iter(services.iter().flat_map(|service| {
+                service.named_sites().map(|(_, code)| code).filter(|code| service.runs_at(code))
+            }));
             let sites = snapshot.sites.values().map(|it| &it.document);
-            let sites = Vec::from_iter(
-                sites.filter(|site| services.iter().any(|it| it.runs_at(&site.code))),
-            );
+            let sites = Vec::from_iter(sites.filter(|it| is_everywhere || used.contains(&it.code)));
             for id in targets::all(&sites, services.into_iter(), &addresses).into_keys() {
                 all.0.entry(id).or_default().insert(seconds);
             }

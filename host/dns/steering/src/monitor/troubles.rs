@@ -111,7 +111,9 @@ fn site_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
     for (name, stored) in &snapshot.services {
-        if let Some(reason) = health_view.why_unserved(&stored.document, &sites) {
+        let own = snapshot.own_sites(&stored.document);
+        let sites = own.as_ref().unwrap_or(&sites);
+        if let Some(reason) = health_view.why_unserved(&stored.document, sites) {
             let message = message!("dns-the-service", "the service {name}: {reason}");
             add(TroubleKind::ServiceUnserved, Message::verbatim(name.clone()), message, now_ms);
         }

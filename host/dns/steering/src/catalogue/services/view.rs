@@ -80,7 +80,8 @@ impl Services {
         let provider = self.store.serving(&service.zone, Stale).await?;
         let owners = owners.map(|it| it.document).unwrap_or_default();
         let snapshot = self.store.snapshot();
-        let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+        let sites = snapshot.own_sites(&service).unwrap_or_else(|| snapshot.all_sites());
+        let addresses = snapshot.addresses_at(&sites);
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         let followed = service.followed();
         let away_from_data = followed
