@@ -270,7 +270,7 @@ pub enum ConfigError {
     /// The file is not TOML, or an option in it is of the wrong type.
     #[error("{}:{line}:{column}: {reason}", path.display())]
     File {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
         /// The line number, from 1.
         line: usize,
@@ -294,7 +294,7 @@ pub enum ConfigError {
     /// A variable's or a flag's value is of the wrong type.
     #[error("{source_}: {reason}")]
     Value {
-        /// The variable or flag.
+        /// The environment variable or command-line flag that has the invalid value.
         source_: Source,
         /// What is wrong with its value.
         reason: String,
@@ -305,7 +305,7 @@ pub enum ConfigError {
          HOST:PORT"
     )]
     AdvertiseNeeded {
-        /// The address.
+        /// The listen address, which other members cannot dial.
         listen: SocketAddr,
     },
     /// An address is not of the form `host:port`.

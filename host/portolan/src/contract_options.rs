@@ -34,7 +34,7 @@ pub enum SecretError {
     /// The file cannot be read.
     #[error("cannot read contract.secret_file {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the secret file that cannot be read.
         path: PathBuf,
         source: std::io::Error,
     },

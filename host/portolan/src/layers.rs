@@ -61,7 +61,8 @@ pub struct Loaded {
     sources: BTreeMap<String, Source>,
 }
 
-/// Reads all layers and checks the result.
+/// Loads the configuration from the file, the environment variables and the command-line flags, and validates the
+/// result.
 pub fn load(
     file: Option<&Path>,
     variables: impl IntoIterator<Item = (String, String)>,

@@ -10,7 +10,7 @@ use crate::config::ConfigError;
 use crate::layers::{CONFIG_VARIABLE, Flag, Loaded, load};
 use crate::telemetry::LogFormat;
 
-/// The options that have a flag.
+/// The daemon's configuration options that can also be set by a command-line flag.
 #[derive(Debug, Default, Args)]
 pub struct Options {
     /// The configuration file (TOML) [env: PORTOLAN_CONFIG]

@@ -28,7 +28,7 @@ impl PassphraseSource {
         Ok(SecretText::read_from(typed.as_bytes())?)
     }
 
-    /// A new passphrase, which a person types twice.
+    /// Gets a new passphrase from the passphrase file, or else asks the user to type it twice.
     pub(crate) fn choose(&self) -> anyhow::Result<Zeroizing<String>> {
         if let Some(passphrase) = self.in_file()? {
             ensure!(!passphrase.expose().is_empty(), "the passphrase is empty");

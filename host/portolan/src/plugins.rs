@@ -151,7 +151,7 @@ impl Compile {
     }
 }
 
-/// The plugins at these paths.
+/// Lists the plugin files at these paths. A directory is replaced by the plugin files in it.
 fn files(paths: Vec<PathBuf>) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for path in paths {

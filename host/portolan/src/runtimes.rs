@@ -20,7 +20,8 @@ pub fn store(threads: usize) -> io::Result<Runtime> {
     start("store", threads)
 }
 
-/// Starts the threads of all other work, one for each core.
+/// Starts the Tokio runtime for all work other than the listener, Raft and the key-value store, with one thread for
+/// each core.
 pub fn work() -> io::Result<Runtime> {
     start("work", cores())
 }

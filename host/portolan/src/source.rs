@@ -1,4 +1,5 @@
-//! The sources of options.
+//! Where the value of a daemon option came from: its default, the configuration file, an environment variable or a
+//! flag.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,11 +7,11 @@ use std::path::PathBuf;
 /// Where an option's value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
-    /// Not set anywhere.
+    /// The option is not set anywhere, so it has its default value.
     Default,
     /// The option was set in the configuration file.
     File {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
         /// The line number, from 1.
         line: usize,

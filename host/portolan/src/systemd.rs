@@ -1,4 +1,5 @@
-//! What a service of `Type=notify` tells systemd (sd_notify(3)). Without systemd, nothing happens.
+//! Sends the daemon's status notifications to systemd, for a unit with `Type=notify` (sd_notify(3)). Without systemd,
+//! nothing happens.
 
 use std::env;
 use std::time::Duration;

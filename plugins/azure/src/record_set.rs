@@ -85,7 +85,7 @@ fn word(rtype: &str, field: &str, value: &Value) -> Option<String> {
     })
 }
 
-/// The properties of a canonical set, or why the service cannot hold it.
+/// Converts a canonical record set to the JSON `properties` of Azure's API, or says why Azure cannot store the set.
 pub(crate) fn properties(set: &RecordSet) -> Result<Value, String> {
     let layout = TYPES.iter().find(|it| it.0 == set.key.rtype);
     let &(rtype, property, fields) = layout.ok_or("Azure does not have this type")?;

@@ -28,7 +28,7 @@ pub(crate) struct Reply {
     pub(crate) request_id: Option<String>,
 }
 
-/// A zone, or a line group.
+/// A zone or a group of DNS lines, as Baidu's API lists it.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Named {

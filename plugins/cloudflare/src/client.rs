@@ -19,7 +19,7 @@ const ZONE_PAGE: usize = 50;
 /// The number of records per page, which takes about three megabytes. The API allows five million, but that would not
 /// fit into the plugin's memory.
 const RECORD_PAGE: usize = 5_000;
-/// The most records that one batch can touch on the free plan, and on all others.
+/// The most records that one batch can touch on Cloudflare's free plan. `PAID_BATCH` is the limit on all other plans.
 pub(crate) const FREE_BATCH: usize = 200;
 const PAID_BATCH: usize = 3_500;
 
@@ -52,7 +52,7 @@ impl ServiceZone {
     }
 }
 
-/// A zone's id and its plan, separated by a space. Requests need both.
+/// A zone's Cloudflare id and its subscription plan, separated by a space. Requests need both.
 pub(crate) struct ZoneHandle(pub(crate) String);
 
 impl ZoneHandle {

@@ -75,8 +75,8 @@ fn names(rtype: &str) -> Option<&'static [&'static str]> {
     found.map(|(_, names)| *names)
 }
 
-/// Splits a canonical content into parts. Returns `None` if the service takes the content whole. The
-/// error says why the service cannot hold it.
+/// Splits a record's canonical content into the structured fields that Cloudflare expects. Returns `None` if Cloudflare
+/// takes this type's content as one text. The error says why Cloudflare cannot store the content.
 pub(crate) fn split(rtype: &str, content: &str) -> Result<Option<Pieces>, String> {
     let Some(names) = names(rtype) else {
         return Ok(None);
@@ -113,7 +113,7 @@ fn piece(name: &str, word: &str) -> Result<Piece, String> {
     })
 }
 
-/// Joins the parts that the service returns into a content, or returns `None` if some are missing.
+/// Builds a record's content text from the structured fields that Cloudflare returns. `None` if a field is missing.
 pub(crate) fn join(rtype: &str, priority: Option<u16>, data: &Value) -> Option<String> {
     let mut content = match (rtype, priority) {
         ("URI", priority) => priority?.to_string(),

@@ -11,7 +11,7 @@ pub(crate) struct Verdict {
     errors: Vec<Fault>,
 }
 
-/// One of the API's errors.
+/// One error in a response of Cloudflare's API.
 #[derive(Deserialize)]
 struct Fault {
     #[serde(default)]

@@ -14,7 +14,7 @@ use crate::{
 /// necessary.
 const NOT_BESIDE_CNAME: &[&str] = &["A", "AAAA", "NS"];
 
-/// The writes of one change.
+/// The record deletions, updates and additions that carry out one change of a record set.
 pub(crate) struct Planned<'a> {
     /// The index of the change.
     pub(crate) index: usize,
@@ -85,14 +85,15 @@ impl<'a> Planned<'a> {
 /// it replaces or that replace it.
 pub(crate) type Unit<'a> = Vec<Planned<'a>>;
 
-/// Groups all changes into units. Units that only delete come last, so that records are added before others are removed
-/// if several batches are needed.
+/// Groups all changes into units, each of which must be applied in one transaction. Units that only delete come last,
+/// so that records are added before others are removed if several batches are needed.
 pub(crate) fn units(planned: Vec<Planned>) -> Vec<Unit> {
     let mut units: Vec<Unit> = Vec::new();
     let (going, coming): (Vec<Planned>, Vec<Planned>) =
         planned.into_iter().partition(Planned::goes);
     for change in coming.into_iter().chain(going) {
-        // Merge this change with every unit that has a conflicting change.
+        // A unit is a group of changes that are made in one transaction. Merge this change and all units that have a
+        // change in conflict with it into one unit.
         let mut unit = Vec::new();
         let mut place = units.len();
         while let Some(at) =

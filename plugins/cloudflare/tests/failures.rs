@@ -83,7 +83,8 @@ async fn cname_is_kept_if_its_replacements_are_refused() {
     assert!(matches!(&results[2], Err(Error::Invalid(_))));
     assert!(bench.vendor.records().iter().any(|record| record.id == id));
 
-    // The first replacement set is refused, so the CNAME is deleted together with the second.
+    // Of the two record sets that replace the CNAME, the first is refused, so the CNAME is deleted in the request that
+    // creates the second.
     for _ in 0..2 {
         bench.vendor.refuse_next(400, 1004);
     }

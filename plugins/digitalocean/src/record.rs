@@ -95,7 +95,8 @@ pub(crate) struct Written<'a> {
     tag: Option<&'a str>,
 }
 
-/// Converts a canonical content to the service's form, or says why the service cannot hold it.
+/// Converts a record's content from Portolan's canonical form to the form of DigitalOcean's API, or says why
+/// DigitalOcean cannot store it.
 pub(crate) fn write<'a>(
     rtype: &'a str,
     name: &'a str,

@@ -102,7 +102,7 @@ impl Client {
         }
         let envelope: Envelope = response.json(what)?;
         let reply = envelope.response;
-        // Some actions report an empty list as an error.
+        // For some API actions, DNSPod returns an error instead of an empty list.
         let nothing = |error: &Entry| error.code.starts_with("ResourceNotFound.NoDataOf");
         match reply.error {
             None => Ok(reply),

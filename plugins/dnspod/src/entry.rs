@@ -94,8 +94,8 @@ impl Entry {
     }
 }
 
-/// Converts a record's weight. For address and CNAME records, 0 is kept: it may mean that the record is not served, so
-/// it must differ from every desired value. For other types, 0 is dropped.
+/// Converts a record's weight. For address and CNAME records, a weight of 0 is kept: it may mean that the record is not
+/// served, so it must never compare equal to a desired weight. For other types, 0 becomes `None`.
 fn weight(rtype: &str, written: u64) -> Option<u32> {
     let counts = written != 0 || matches!(rtype, "A" | "AAAA" | "CNAME");
     u32::try_from(written).ok().filter(|_| counts)

@@ -1,6 +1,6 @@
 //! Translates DNS line codes between Portolan and DNSPod.
 
-/// A line that means the same at every provider: our code, the service's id, and the service's name.
+/// An ISP line that means the same at every provider, as a tuple of Portolan's code, DNSPod's id and DNSPod's name.
 type Shared = (&'static str, &'static str, &'static str);
 
 /// The longest line code that the daemon accepts, in bytes.
@@ -34,8 +34,8 @@ pub(crate) fn from_service<'a>(id: &'a str, name: &'a str) -> &'a str {
     }
 }
 
-/// Whether a line's name can serve as its code: the daemon must accept it, and it must not look like a shared line's
-/// code or like an id.
+/// Whether DNSPod's name for an ISP line can be used as Portolan's code for that line. It must be a valid code, and
+/// must not look like one of Portolan's standard line codes or like a DNSPod line id.
 fn can_be_code(name: &str) -> bool {
     let is_odd = |c: char| c.is_whitespace() || c.is_control() || c == '=';
     (1..=MAX_CODE).contains(&name.len())

@@ -8,7 +8,7 @@ pub(crate) const MAX_TTL: u32 = 604_800;
 /// package.
 pub(crate) const COMMON_MIN_TTL: u32 = 600;
 
-/// The smallest TTL of the zone's package, if the service lists that package.
+/// The smallest TTL that the zone's DNSPod package (its subscription plan) allows, if that package is in `packages`.
 pub(crate) fn min_ttl(packages: &[Entry], domain: &Entry) -> Option<u32> {
     let grade = domain.grade.as_deref()?;
     let of_domain = |package: &&Entry| {

@@ -23,7 +23,7 @@ pub struct Unsigned<'a> {
     pub authority: &'a str,
     /// The first label of the service's host: `dnspod`.
     pub service: &'a str,
-    /// The value of `x-tc-timestamp`.
+    /// The request's timestamp in seconds since 1970, as sent in the header `x-tc-timestamp`.
     pub seconds: u64,
     /// The request's body.
     pub body: &'a [u8],

@@ -12,7 +12,7 @@ use portolan_plugin::{
 /// The weight that stands for "no weight" on the only served value of a set.
 pub(crate) const ALONE: u32 = 1;
 
-/// Whether no other value of the set is served.
+/// Whether the record set has no enabled value other than `value`.
 pub(crate) fn is_alone(set: &RecordSet, value: &RecordValue) -> bool {
     let mut served = set.values.iter().filter(|other| other.enabled);
     served.all(|other| other.content == value.content)

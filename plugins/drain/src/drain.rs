@@ -96,7 +96,7 @@ impl Policy for Drain {
 }
 
 impl Drain {
-    /// The positions of the shards to empty.
+    /// The shards from which all slots are to be moved away, as indexes into the snapshot's shards.
     fn leaving(&self, map: &SlotMap) -> Result<Vec<usize>, Error> {
         let shards = map.shards();
         let Some(named) = &self.settings.shards else {

@@ -89,7 +89,7 @@ impl Api<'_> {
 /// A callback that reads the page with the given token, or the first page without one.
 type ReadPage<'a> = dyn Fn(Option<&str>) -> Result<Page, Error> + 'a;
 
-/// The items of all pages.
+/// Reads all pages of a list, and returns their items.
 pub(crate) fn all(read: &ReadPage) -> Result<Vec<Value>, Error> {
     let (mut items, mut next) = read(None)?;
     while let Some(token) = next {

@@ -17,7 +17,7 @@ const NAMES_READ_SINGLY: usize = 8;
 
 /// What one change deletes and adds.
 struct Write<'a> {
-    /// The index of the change in the call.
+    /// The position of this change in the list of changes that the plugin was asked to apply.
     index: usize,
     /// Set to the change's domain name if the change is part of replacing a CNAME with other records, or the reverse.
     /// Writes with the same value succeed or fail together.
@@ -81,7 +81,7 @@ pub(crate) fn apply(
     Ok(results)
 }
 
-/// The outcome of a change that needs no write.
+/// Returns the outcome of a record set change if it needs no write, or `None` if it has to be written.
 fn settled(change: &Change, existing: Option<&Value>) -> Result<Option<Outcome>, Error> {
     if existing.is_some_and(|it| it["routingPolicy"].is_object()) {
         return Err(Error::Conflict(format!(

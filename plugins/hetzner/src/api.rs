@@ -74,7 +74,7 @@ pub(crate) struct RrSet {
     pub(crate) records: Vec<Record>,
 }
 
-/// The protection of a record set.
+/// Hetzner's lock on a record set, which can forbid changing or deleting it.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct Protection {
     /// Whether the set is protected against changes and deletion.
@@ -107,7 +107,7 @@ pub(crate) struct Body {
 /// One write request of a change.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Step {
-    /// The path below the zone's record sets.
+    /// The request's URL path, relative to the path of the zone's record sets.
     pub(crate) path: String,
     /// The request's body. `None` means a request that deletes the set.
     pub(crate) body: Option<Body>,
@@ -235,7 +235,7 @@ impl Api {
         }
     }
 
-    /// Sends a write request, and returns the action with which the service carries it out.
+    /// Sends a write request, and returns the asynchronous job ("action") in which Hetzner carries it out.
     pub(crate) fn begin(
         &self,
         host: &dyn Host,

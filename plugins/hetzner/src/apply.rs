@@ -159,7 +159,7 @@ impl<'a> Apply<'a> {
         })
     }
 
-    /// The set that exists under a change's key, in our form and in the service's.
+    /// The existing record set with the change's key, both in Portolan's format and in Hetzner's.
     fn current(&self, change: &Change) -> Option<(RecordSet, &RrSet)> {
         let rrset = self.standing.of(&change.key)?;
         Some((rrset::read(self.zone, rrset, self.default_ttl)?, rrset))

@@ -23,7 +23,7 @@ use crate::{
 const HOST: &str = "api.hetzner.cloud";
 /// The smallest TTL, in seconds.
 const MIN_TTL: u32 = 60;
-/// The most values that `set_records` takes.
+/// The maximum number of values in one record set, which is the limit of Hetzner's `set_records` action.
 const MAX_VALUES: u32 = 50;
 
 /// A project of Hetzner Cloud.

@@ -43,7 +43,7 @@ pub(crate) struct Job {
     steps: Vec<Step>,
 }
 
-/// A change's position in the order of one call's changes.
+/// The position of a record set change in the order in which the changes of one call are sent.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Turn {
     /// Changes with a lower rank are sent first.
@@ -82,7 +82,8 @@ impl Job {
     }
 }
 
-/// Takes each job as far as it goes without waiting. Returns one result per job.
+/// Advances each job (a change of a record set) as far as possible without waiting for Hetzner. Returns one result per
+/// job.
 pub(crate) fn advance(
     api: &Api,
     host: &dyn Host,
@@ -133,7 +134,7 @@ pub(crate) fn advance(
     results
 }
 
-/// The state of one pass over the jobs, within a single `apply` or `poll` call.
+/// The state of one pass over the pending record changes (jobs), within a single `apply` or `poll` call.
 struct Pass<'a> {
     api: &'a Api,
     host: &'a dyn Host,
@@ -150,7 +151,7 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// The result of a job, or `None` while it has to wait.
+    /// Runs a job's steps as far as possible. Returns the job's result, or `None` while the job has to wait.
     fn advance(&mut self, job: &mut Job) -> Option<Result<(), Failure>> {
         loop {
             let result = match job.action {

@@ -31,8 +31,8 @@ pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     order
 }
 
-/// The indices of the changes at this change's name in which a CNAME and other sets replace each other. Includes this
-/// change, and is empty if it takes no part in such a replacement.
+/// If `change` is part of replacing a CNAME with other record sets or the reverse, returns the indices of all such
+/// changes at its domain name, including its own. Otherwise returns an empty list.
 pub(crate) fn exchange(changes: &[Change], change: &Change) -> Vec<usize> {
     let exchanged = |change: &Change| changes.iter().any(|other| takes_turns(change, other));
     let numbered = changes.iter().enumerate();
@@ -48,7 +48,7 @@ fn takes_turns(one: &Change, other: &Change) -> bool {
         && one.after.is_none() != other.after.is_none()
 }
 
-/// Whether sets of these types cannot exist under one name. (A CNAME stands alone.)
+/// Whether record sets of these two types cannot share a domain name, because one is a CNAME and the other is not.
 pub(crate) fn exclude_each_other(one: &str, other: &str) -> bool {
     (one == "CNAME") != (other == "CNAME")
 }

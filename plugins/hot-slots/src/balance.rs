@@ -8,10 +8,10 @@ use crate::{Load, load::Loads};
 /// slot count.
 const MOST_UNKNOWN_PERCENT: usize = 10;
 
-/// The load of the shards among which load can be shifted.
+/// The load of each shard that takes part in balancing, and the share of the total load that it should carry.
 pub(crate) struct Balance {
     pub(crate) loads: Loads,
-    /// Each shard's share of the load; `None` for shards that are left out.
+    /// The share of the load that each shard should carry; `None` for shards that are left out of balancing.
     dues: Vec<Option<f64>>,
     /// The current load of each shard.
     carried: Vec<f64>,
@@ -106,7 +106,7 @@ impl Balance {
         (self.load(shard) - due) * 100.0 / due
     }
 
-    /// The shard among these that is farthest above its share.
+    /// The shard in `shards` whose load exceeds its fair share by the highest percentage.
     pub(crate) fn hottest(&self, shards: &[usize]) -> Option<usize> {
         shards.iter().copied().max_by(|&one, &other| {
             let [a, b] = [one, other].map(|shard| self.excess_percent(shard));
@@ -123,13 +123,13 @@ impl Balance {
         })
     }
 
-    /// The load above the shards' shares, in percent of all load.
+    /// The total load by which shards exceed their fair shares, in percent of all load.
     pub(crate) fn score(&self) -> f64 {
         let excess = self.shards().map(|shard| (self.load(shard) - self.due(shard)).max(0.0));
         self.percent(excess.sum())
     }
 
-    /// This load in percent of all load.
+    /// Converts `load` to a percentage of the total load of the shards that take part in balancing.
     pub(crate) fn percent(&self, load: f64) -> f64 {
         load * 100.0 / self.all
     }

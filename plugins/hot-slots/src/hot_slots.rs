@@ -115,11 +115,11 @@ impl Policy for HotSlots {
     }
 }
 
-/// A move away from a hot shard to the idlest one.
+/// A move of load from an overloaded shard to the shard with the most spare capacity.
 struct Shift {
     from: usize,
     to: usize,
-    /// How much load the target has room for.
+    /// How much more load the shard that would receive the slots can take.
     room: f64,
     /// The least and the most load that the move should take away.
     wanted: (f64, f64),

@@ -79,10 +79,10 @@ impl Loads {
     }
 }
 
-/// A run of consecutive slots in which to look for ranges.
+/// A run of consecutive slots with their loads, which is searched for a slot range to move.
 struct Window {
     run: SlotRange,
-    /// Prefix sums: for each slot of the run, the total load of the run's slots before it.
+    /// Prefix sums of the load: for each slot in the range `run`, the total load of the slots before it in that range.
     before: Vec<f64>,
 }
 
@@ -97,13 +97,15 @@ impl Window {
         Self { run, before }
     }
 
-    /// The range from the slot `first` of the run up to, but not including, the slot `end`.
+    /// A range of this window's consecutive slots, with its load. It runs from the position `first` up to, but not
+    /// including, the position `end`.
     fn range(&self, first: usize, end: usize) -> Option<(SlotRange, f64)> {
         let range = self.run.head(end)?.tail(end.checked_sub(first)?)?;
         Some((range, self.before[end] - self.before[first]))
     }
 
-    /// For every slot, the shortest range that ends there and carries at least `least`.
+    /// For every slot, the shortest range of slots that ends there and has a load of at least `least`, together with
+    /// that load.
     fn shortest(&self, least: f64) -> Vec<(SlotRange, f64)> {
         let mut ranges = Vec::new();
         let mut first = 0;
@@ -118,8 +120,8 @@ impl Window {
         ranges
     }
 
-    /// For every slot, the longest range that ends there, carries at most `most` and has at most `slots`
-    /// slots. Idle slots at its ends are left out.
+    /// For every slot, finds the longest range that ends at that slot, has a load of at most `most`, and has at most
+    /// `slots` slots. Slots without load at either end of a range are left out.
     fn fullest(&self, most: f64, slots: usize) -> Vec<(SlotRange, f64)> {
         let mut ranges = Vec::new();
         let mut first = 0;

@@ -3,7 +3,7 @@
 use portolan_plugin::migration::Metric;
 use serde::Deserialize;
 
-/// A metric that counts as load.
+/// The metric by which the policy measures load, such as commands per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Load {
@@ -14,7 +14,7 @@ pub enum Load {
     Cpu,
     /// Bytes per second on the network.
     Network,
-    /// Bytes of data.
+    /// Load is measured as the size of the stored data, in bytes.
     Bytes,
     /// The number of keys.
     Keys,

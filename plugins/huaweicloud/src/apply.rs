@@ -88,7 +88,7 @@ pub(crate) fn apply(
     Ok(progress.results)
 }
 
-/// The existing sets under the names of the changes.
+/// Reads the existing record sets at the domain names that the changes affect.
 fn read(account: Account<'_>, zone: &Zone, changes: &[Change]) -> Result<Vec<Set>, Error> {
     let read = |name: Option<&str>| account.sets(zone, name);
     concerned(changes, NAMES_READ_SINGLY, &read, |set| without_dot(&set.name).into())
@@ -213,8 +213,9 @@ impl Work<'_> {
         Ok(false)
     }
 
-    /// Resolves a conflict: `Already` if another writer has just written the desired set, a transient error if the
-    /// conflicting set is being deleted, and otherwise the conflict.
+    /// Handles a conflict error (`clash`) from the DNS service. Returns `Already` if another writer has just written
+    /// the desired record set, a transient error if the conflicting set is being deleted, and otherwise the conflict
+    /// error itself.
     fn after_clash(&self, change: &Change, clash: Error) -> Result<Outcome, Error> {
         let sets = self.account.sets(&self.zone, Some(&change.key.name))?;
         if let Place::One(set) = place(&change.key, &sets)
@@ -232,7 +233,7 @@ impl Work<'_> {
     }
 }
 
-/// A set that is being deleted under the name and line of the change.
+/// Finds a record set that Huawei Cloud is still deleting, and that has the same name and ISP line as `change`.
 fn leaving<'a>(change: &Change, sets: &'a [Set]) -> Option<&'a Set> {
     sets.iter().find(|set| {
         let key = set.key();

@@ -138,7 +138,7 @@ pub(crate) struct Entry {
 }
 
 impl Client {
-    /// Makes one call.
+    /// Signs and sends one request to Huawei Cloud's API, and parses the reply.
     pub(crate) fn call(&self, host: &dyn Host, call: Call<'_>) -> Result<Reply, Failure> {
         let what = call.what;
         let effect = match call.method {

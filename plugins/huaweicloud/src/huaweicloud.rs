@@ -20,7 +20,7 @@ const MAX_VALUES: u32 = 50;
 /// another write is refused.
 const SETTLE_MS: u32 = 2_000;
 
-/// The binding's settings.
+/// The settings of one configured Huawei Cloud DNS account.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Settings {

@@ -9,12 +9,12 @@ const LINES: Codes =
 /// Our code and the service's code for Cuba. It needs its own mapping, because `CU` is China Unicom in Portolan.
 const CUBA: (&str, &str) = ("country-CU", "CU");
 
-/// Our code for one of the service's lines.
+/// Translates one of Huawei Cloud's DNS line codes to Portolan's code.
 pub(crate) fn ours(code: &str) -> &str {
     if code == CUBA.1 { CUBA.0 } else { LINES.ours(code) }
 }
 
-/// The service's code for one of our lines.
+/// Translates one of Portolan's ISP line codes to Huawei Cloud's code.
 pub(crate) fn theirs(code: &str) -> &str {
     if code == CUBA.0 { CUBA.1 } else { LINES.theirs(code) }
 }

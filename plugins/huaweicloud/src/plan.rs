@@ -1,4 +1,4 @@
-//! What to do for each change. Pure.
+//! Decides which write each record change needs at Huawei Cloud. Pure.
 
 use portolan_plugin::{
     dns::{Change, Error, Outcome},
@@ -21,7 +21,7 @@ pub(crate) enum Plan<'a> {
     Delete(&'a Set),
 }
 
-/// Decides on one change, given the existing sets.
+/// Decides how to carry out one change of a record set, given the record sets that exist in the zone.
 pub(crate) fn plan<'a>(change: &Change, sets: &'a [Set]) -> Result<Plan<'a>, Error> {
     let conflict = |reason: String| Error::Conflict(format!("{}: {reason}", change.show()));
     let current = match place(&change.key, sets) {

@@ -25,7 +25,7 @@ pub struct Unsigned<'a> {
     pub path: Vec<&'a str>,
     /// The names and values of the query parameters, not URL-encoded, sorted as the signature needs them.
     pub query: Vec<(&'a str, String)>,
-    /// `host`, [`DATE`] and any others to sign, with names in lower case, sorted.
+    /// The headers to sign: `host`, [`DATE`] and any others. They are sorted, and their names are in lower case.
     pub headers: Vec<(&'a str, String)>,
     /// The request's body. Empty if there is none.
     pub body: &'a [u8],

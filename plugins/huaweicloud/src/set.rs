@@ -150,7 +150,8 @@ pub(crate) enum Place<'a> {
     Closed(&'static str),
 }
 
-/// What exists under `key` among these sets of the zone.
+/// Looks up `key` in `sets`, and returns whether it has no record set, one manageable set, or something that the daemon
+/// cannot manage.
 pub(crate) fn place<'a>(key: &RecordKey, sets: &'a [Set]) -> Place<'a> {
     let mut found = Place::Free;
     for set in sets {
@@ -222,7 +223,7 @@ pub(crate) fn tags(set: &RecordSet) -> Option<Vec<Tag>> {
     Some(tags)
 }
 
-/// The values in the service's form.
+/// Converts the values of a record set to the format that Huawei Cloud's API expects.
 pub(crate) fn records(set: &RecordSet) -> Vec<String> {
     let record = |value: &RecordValue| with_dots(&set.key.rtype, &value.content);
     set.values.iter().map(record).collect()

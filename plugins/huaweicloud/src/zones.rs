@@ -25,12 +25,12 @@ pub(crate) struct Zones {
     pub(crate) next: Option<usize>,
 }
 
-/// A zone's name as the daemon writes it.
+/// A zone's name in the form that the Portolan daemon uses: ASCII (Punycode) labels, without a trailing dot.
 pub(crate) fn name_of(zone: &Entry) -> String {
     to_a_labels(&without_dot(&zone.name))
 }
 
-/// The zones from this offset on.
+/// Reads one page of the account's zones, starting at `offset`.
 pub(crate) fn list(account: Account<'_>, offset: usize) -> Result<Zones, Error> {
     let project = account.client.enterprise_project_id.as_deref();
     if project.is_none() {

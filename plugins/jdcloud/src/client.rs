@@ -21,7 +21,7 @@ const SIGNATURE: V4<'static> = V4 {
     service: "domainservice",
 };
 
-/// The most items per page, according to other clients.
+/// The maximum number of items per page. The figure is taken from other clients of JD Cloud's API.
 const PAGE: usize = 99;
 
 /// A client for the API at one endpoint. In its methods, `path` is the part after `/domain`, and `what` describes the

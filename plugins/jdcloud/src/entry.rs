@@ -34,8 +34,8 @@ pub(crate) struct Domain {
 }
 
 impl Domain {
-    /// If this is the zone `name` and it is not being served, the reason. A zone that is not yet delegated to the
-    /// service does not count, so that it can be prepared.
+    /// Returns why JD Cloud does not serve the zone `name`, if this entry is that zone and it is not served. A zone
+    /// that is not yet delegated to JD Cloud counts as served, so that its records can be prepared.
     pub(crate) fn why_unserved(&self, name: &str) -> Option<&'static str> {
         let status = self
             .resolving_status
@@ -87,7 +87,7 @@ pub(crate) fn flatten(views: Vec<View>, lines: &mut Vec<(String, String)>) {
     }
 }
 
-/// The service's number for one of our lines.
+/// Converts a Portolan line code to JD Cloud's number for that DNS line.
 pub(crate) fn view(code: &str) -> Result<i64, Error> {
     LINES.theirs(code).parse().map_err(|_| {
         Error::Unsupported(format!(
@@ -171,7 +171,7 @@ impl ServiceRecord {
     }
 }
 
-/// The body that adds a record, or replaces the record `standing`.
+/// Builds the request body that adds a record, or that replaces the existing record `standing`.
 pub(crate) fn written(
     zone: &str,
     standing: Option<&Record>,

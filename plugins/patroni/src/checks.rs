@@ -184,7 +184,8 @@ pub(crate) fn refused(name: &str, status: u16, text: &str) -> String {
     )
 }
 
-/// Checks that a Patroni member reaches its DCS, which it reads once in each loop.
+/// Checks that a Patroni member reaches its distributed configuration store (DCS), which Patroni reads once in each
+/// iteration of its main loop.
 pub(crate) fn store_link(target: &Status, config: &Config) -> Finding {
     let name = &target.patroni.name;
     let (state, reason) = match target.store_age() {

@@ -53,7 +53,7 @@ pub(crate) struct Rr {
     pub(crate) disabled: bool,
 }
 
-/// A record that a search has found.
+/// A DNS record in the result of PowerDNS's search API.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Found {
     pub(crate) zone: String,
@@ -65,7 +65,7 @@ pub(crate) struct Found {
     pub(crate) disabled: bool,
 }
 
-/// A comment on a set.
+/// A PowerDNS comment on a record set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Comment {
     pub(crate) content: String,
@@ -74,7 +74,7 @@ pub(crate) struct Comment {
     pub(crate) modified_at: Option<i64>,
 }
 
-/// One entry of a `PATCH`.
+/// The change of one record set in a `PATCH` request to PowerDNS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Write {
     pub(crate) name: String,
@@ -226,7 +226,8 @@ fn checked<'a>(response: &'a Response, what: &str) -> Result<&'a Response, Error
     let reason =
         serde_json::from_slice(text.as_bytes()).map_or(text, |failure: Failure| failure.error);
     Err(match response.error(what, &reason) {
-        // The server uses one status for malformed data and for conflicts with the zone.
+        // PowerDNS uses the same HTTP status for malformed data and for conflicts with the zone, so tell them apart by
+        // the error text.
         Error::Invalid(text) if reason.contains("Conflicts with") => Error::Conflict(text),
         Error::Invalid(text) if reason.starts_with("Could not find domain") => {
             Error::NotFound(text)

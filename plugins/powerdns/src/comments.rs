@@ -34,7 +34,8 @@ pub(crate) fn check(wanted: &RecordSet) -> Result<(), Error> {
     }
 }
 
-/// The comments to write. `None` if they do not change, so that a backend without comments never gets any.
+/// The comments to send to PowerDNS with a record set. `None` if they do not change, so that a PowerDNS backend that
+/// does not support comments never gets any.
 pub(crate) fn written(wanted: &RecordSet, standing: &[Comment]) -> Option<Vec<Comment>> {
     let mut entries = match wanted.shared_attribute(ATTRIBUTE) {
         Some(named) => named.into_texts(),

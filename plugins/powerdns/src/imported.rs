@@ -36,7 +36,8 @@ const CLOSING: &str = "'\"";
 /// The TTL of the line data records. It does not matter, because they answer no query.
 const TTL: u32 = 3_600;
 
-/// The domain name of the line data's index record, which is also the name of the daemon's `LINES` set.
+/// The domain name of the index record for the imported data that maps networks to ISP lines. The daemon reads and
+/// writes that data as a `LINES` record set of the same name.
 pub(crate) fn name(zone: &str) -> String {
     format!("{LABEL}.{zone}")
 }
@@ -56,8 +57,9 @@ pub(crate) fn lookup(answers: &str) -> String {
     )
 }
 
-/// Reads the `LINES` set from the zone's records. If the index does not match the parts, the values are marked as
-/// disabled.
+/// Reads the imported mapping of networks to ISP lines from the zone's records, as a record set of the pseudo type
+/// `LINES`. The mapping is stored as an index record and several part records. If the index does not match the parts,
+/// the values are marked as disabled.
 pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     let name = name(zone);
     let mut found: Vec<(String, &str)> = stored(rrsets, &name)

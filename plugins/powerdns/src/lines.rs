@@ -21,7 +21,7 @@ use crate::{
     nesting::{Group, Network, by_depth, lineage},
 };
 
-/// The server's type for computed records.
+/// The PowerDNS record type whose answers are computed by Lua code.
 pub(crate) const LUA: &str = "LUA";
 /// The record types that can differ by line. Their contents need no quoting in Lua, and no other type is steered.
 pub(crate) const SPLIT_TYPES: [&str; 2] = ["A", "AAAA"];
@@ -42,7 +42,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Parses and validates the lines of the settings.
+    /// Parses and validates the plugin's setting `lines`, which maps ISP line codes to IP networks.
     pub(crate) fn new(lines: BTreeMap<String, Vec<String>>) -> Result<Self, Error> {
         let mut parsed = Vec::new();
         for (code, networks) in &lines {
@@ -65,7 +65,7 @@ impl Lines {
         Ok(Self { by_depth: by_depth(&parsed), networks: lines, imported: Vec::new() })
     }
 
-    /// Adds the lines of the imported data.
+    /// Adds the line codes from the setting `imported_lines`, whose client networks come from imported data.
     pub(crate) fn with_imported(self, imported: Vec<String>) -> Result<Self, Error> {
         for code in &imported {
             check_code(code)
@@ -166,9 +166,9 @@ impl Lines {
         format!("{} \"{code} return {default}\"", first.key.rtype)
     }
 
-    /// The sets that a Lua record answers with, or `None` if the record is not ours. If the code does
-    /// not match the comment and the current networks, all values are reported as disabled, so that they
-    /// are written again.
+    /// Parses a PowerDNS Lua record into the record sets that it answers with, or `None` if the plugin did not write
+    /// it. The sets are read from the record's leading comment. If the Lua code does not match that comment and the
+    /// current networks, all values are reported as disabled, so that they are written again.
     pub(crate) fn read(&self, name: &str, content: &str) -> Option<Vec<RecordSet>> {
         let (rtype, code) = content.split_once(' ')?;
         let code = code.strip_prefix('"')?.strip_suffix('"')?;
@@ -228,7 +228,7 @@ fn read_remark(name: &str, rtype: &str, text: &str) -> Option<RecordSet> {
     Some(RecordSet::new(key, ttl, words.map(value).collect()))
 }
 
-/// The served values of a set, as a Lua list.
+/// Formats the enabled values of a record set as a Lua list.
 fn served(set: &RecordSet) -> String {
     let served = set.values.iter().filter(|value| value.enabled);
     let contents: Vec<&str> = served.map(|value| value.content.as_str()).collect();

@@ -13,7 +13,7 @@ use crate::api::{Api, Found, Rr, RrSet};
 const LARGE: usize = 1_000;
 /// How many seconds a zone is remembered as large after it was read whole.
 const LARGE_FOR: u32 = 86_400;
-/// Up to this many names are read one by one.
+/// Up to this many domain names are read with separate requests, instead of reading the whole zone.
 const FEW: usize = 8;
 /// The result limit of a search, which also finds records that point to the name. A search that reaches the limit may
 /// be incomplete.
@@ -32,7 +32,8 @@ pub(crate) fn read_zone(api: &Api, host: &dyn Host, zone: &str) -> Result<Vec<Rr
     Ok(rrsets)
 }
 
-/// The record sets at these names, and perhaps others.
+/// Reads the record sets at these names. The result may also contain sets at other names, because the whole zone may be
+/// read instead.
 pub(crate) fn read_names(
     api: &Api,
     host: &dyn Host,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// A network of a line, as the settings have it.
+/// An IP network that the provider's settings assign to a DNS line.
 pub(crate) struct Network<'a> {
     line: &'a str,
     text: &'a str,
@@ -47,7 +47,8 @@ pub(crate) fn lineage(line: &str) -> Vec<&str> {
     }
 }
 
-/// Networks of one line that are tried together.
+/// IP networks of one ISP line that have the same nesting depth, so that a client's address can be matched against them
+/// in one step.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) line: String,
@@ -95,7 +96,8 @@ pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
 mod tests {
     use super::*;
 
-    /// Tries every assignment of the /29 to /31 networks within eight addresses to one of three lines, or to none.
+    /// Checks every way of assigning the seven /29, /30 and /31 networks within a block of eight addresses to one of
+    /// three ISP lines, or to none.
     #[test]
     fn the_deepest_group_is_on_the_line_of_the_longest_prefix() {
         let texts = ["0/29", "0/30", "4/30", "0/31", "2/31", "4/31", "6/31"]

@@ -1,4 +1,5 @@
-//! What to write for the desired changes, and which writes belong together. Pure.
+//! Plans the PowerDNS writes for the desired changes, and groups the writes that belong together. This module does no
+//! I/O.
 
 use portolan_plugin::{
     dns::{Change, Error, RecordSet},
@@ -73,7 +74,7 @@ pub(crate) fn portions(
     (portions, failures)
 }
 
-/// Whether the addresses of this name differ by line, before or after the changes.
+/// Whether clients on different ISP lines get different addresses for this name, either before or after the changes.
 fn is_split(name: &str, changes: &[&(usize, Change)], zone: &Zone) -> bool {
     let mut types = SPLIT_TYPES.iter();
     let is_now = types.any(|rtype| zone.on_all_lines(name, rtype).any(on_a_line));
@@ -92,7 +93,8 @@ fn plain(change: &Change, zone: &Zone) -> Write {
     }
 }
 
-/// The writes for all changes of a name whose addresses differ by line, before or after.
+/// Plans the writes for all changes of a domain name whose addresses differ by ISP line, either before or after the
+/// changes.
 fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -> Portion {
     let never_split =
         changes.iter().filter(|(_, change)| !SPLIT_TYPES.contains(&change.key.rtype.as_str()));

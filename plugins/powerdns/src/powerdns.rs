@@ -21,7 +21,7 @@ use crate::{
     zone::Zone,
 };
 
-/// The binding's settings.
+/// The settings of one configured PowerDNS server.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
@@ -50,7 +50,7 @@ pub struct PowerDns {
     caps: OnceLock<Caps>,
 }
 
-/// The provider's features if the settings define no lines.
+/// The features that the PowerDNS provider supports when its settings define no ISP lines.
 fn plain() -> Features {
     Features::DISABLE | Features::COMMENT | Features::ATOMIC_RRSET
 }
@@ -120,7 +120,8 @@ impl Provider for PowerDns {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        // Read the whole zone for the imported line data, which is spread over many names.
+        // If the request is for the imported data that maps networks to ISP lines, read the whole zone, because that
+        // data is spread over many names.
         let rrsets = match name.filter(|name| *name != imported::name(zone)) {
             Some(name) => read_names(&self.api, host, zone, &[name])?,
             None => read_zone(&self.api, host, zone)?,

@@ -1,4 +1,4 @@
-//! Translates record sets between the server's form and ours.
+//! Converts record sets between the form of the PowerDNS API and that of the plugin SDK.
 
 use portolan_plugin::{
     content::all::{canonical, with_dots},

@@ -18,7 +18,7 @@ use crate::{
 /// The key of a record set: its name, type and line.
 type Key = (String, String, String);
 
-/// The zone, with its sets by key.
+/// The record sets of a zone as PowerDNS returned them, and in the SDK's form indexed by key.
 pub(crate) struct Zone<'a> {
     rrsets: &'a [RrSet],
     sets: BTreeMap<Key, RecordSet>,

@@ -19,7 +19,8 @@ use serde_json::{Value, json};
 
 const ZONE: &str = "example.com";
 
-/// A server with one zone, the provider bound to it, and the host between them.
+/// The test setup: a PowerDNS server with one zone, the provider plugin configured for that server, and the plugin host
+/// that carries its requests.
 type Bench = portolan_vendors::bench::Bench<Server, PowerDns>;
 
 async fn bench() -> Bench {
@@ -369,7 +370,8 @@ async fn lines_are_told_apart_by_the_clients_network() {
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.9"]);
     assert_eq!(told(&bench, ELSEWHERE, name, "A"), ["192.0.2.3"]);
 
-    // After the last line is deleted, the record is a plain one again.
+    // Once the last set on a line other than `default` is deleted, the name has a plain A record again instead of a Lua
+    // record.
     let sets = bench.read(Some(name)).into_iter();
     let lines = sets.filter(|set| set.key.line == "CT").map(delete).collect();
     assert_eq!(bench.apply(lines), vec![Ok(Outcome::Applied); 2]);

@@ -59,7 +59,7 @@ impl Apply<'_> {
         Ok(settled)
     }
 
-    /// The existing sets under the keys of the changes, and possibly more.
+    /// Reads the existing record sets that the changes affect. The result may contain other sets too.
     fn read(&self, changes: &[Numbered]) -> Result<Vec<Stood>, Error> {
         let mut names: Vec<(&str, Vec<&str>)> = Vec::new();
         for (_, change) in changes {
@@ -221,7 +221,8 @@ fn split<'a>(part: &[&'a Write<'a>]) -> Option<[Vec<&'a Write<'a>>; 2]> {
     Some([one.to_vec(), other.to_vec()])
 }
 
-/// The error for changes that were not tried, because they would fail for the same reason.
+/// The error for changes that were not attempted, because an earlier change has failed with `error` and they would fail
+/// in the same way.
 fn not_tried(error: &Error) -> Error {
     match error {
         Error::Transient(text) | Error::UnknownOutcome(text) => {

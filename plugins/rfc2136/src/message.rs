@@ -36,7 +36,7 @@ pub(crate) struct Record {
     pub(crate) data: Vec<u8>,
 }
 
-/// The contents of an answer.
+/// The parsed contents of a DNS response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) rcode: u8,

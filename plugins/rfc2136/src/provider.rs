@@ -24,10 +24,10 @@ const MAX_VALUES: u32 = 1_000;
 /// The maximum size of one set's records in octets, so that one update message can hold both the old and the new
 /// records.
 const MAX_DATA: usize = 30_000;
-/// The octets of a record in a message, without its data.
+/// The size in bytes of a record in a DNS message, not counting its data.
 const RECORD: usize = 16;
 
-/// A server that accepts dynamic updates, with one or more views.
+/// The DNS provider for a server that accepts dynamic updates (RFC 2136), with one view for each ISP line.
 #[derive(Debug)]
 pub struct Rfc2136 {
     zones: Vec<String>,

@@ -13,12 +13,13 @@ const NXRRSET: u8 = 8;
 const NOTAUTH: u8 = 9;
 const NOTZONE: u8 = 10;
 
-/// Whether the code means that a prerequisite is not met.
+/// Whether a DNS response code means that a prerequisite of the DNS UPDATE is not met.
 pub(crate) fn is_unmet(rcode: u8) -> bool {
     matches!(rcode, NXDOMAIN | YXDOMAIN | YXRRSET | NXRRSET)
 }
 
-/// Whether the code concerns the contents of the message, so that another message may succeed.
+/// Whether a DNS response code objects to the contents of the message, so that a message with other contents may
+/// succeed.
 pub(crate) fn is_about_content(rcode: u8) -> bool {
     rcode != NOTAUTH && rcode != NOTIMP
 }

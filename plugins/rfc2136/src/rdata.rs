@@ -9,7 +9,8 @@ pub(crate) const CNAME: u16 = 5;
 /// The number of the record type SOA.
 pub(crate) const SOA: u16 = 6;
 
-/// The managed types: all known ones, and all others by number.
+/// The DNS record types that the plugin manages: every type that it knows by name, and any other type that is given by
+/// its number.
 pub(crate) fn record_types() -> impl Iterator<Item = &'static str> {
     types().chain([GENERIC])
 }

@@ -19,7 +19,7 @@ const CREDENTIAL: &str = "tsig-key";
 const OTHERS: [&str; 13] =
     ["CT", "CU", "CMCC", "CNEdu", "OverSea", "1", "2", "3", "4", "5", "6", "7", "8"];
 
-/// The binding's settings.
+/// The settings of one configured DNS server that accepts dynamic updates (RFC 2136).
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Settings {
@@ -33,12 +33,12 @@ pub struct Settings {
     /// The server's zones.
     #[serde(default)]
     pub zones: Vec<String>,
-    /// Further views, by the code of their line.
+    /// The DNS server's views for ISP lines other than `default`, keyed by line code.
     #[serde(default)]
     pub views: BTreeMap<String, ViewSettings>,
 }
 
-/// The server and TSIG key for one further view.
+/// The server and TSIG key for an additional DNS view, which serves one ISP line.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ViewSettings {

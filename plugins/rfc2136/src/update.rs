@@ -22,10 +22,11 @@ use crate::{
 /// The numbers of unmanaged types that also conflict with a new CNAME: SOA, KEY, APL and IPSECKEY.
 const OTHER_CODES: [u16; 4] = [rdata::SOA, 25, 42, 45];
 
-/// A placeholder nameserver, added and deleted within one update, so that no answer ever contains it.
+/// A placeholder NS value that is added and deleted within one update, so that no answer ever contains it. Some servers
+/// change the TTL of an NS set only when a new record is added.
 const PASSING: &[u8] = b"\x07passing\x08portolan\x07invalid\x00";
 
-/// A change to make.
+/// A change of one record set, with the data needed to write it in a DNS update.
 #[derive(Debug)]
 pub(crate) struct Write<'a> {
     /// The index of the change.
@@ -119,7 +120,8 @@ fn require_standing(update: &mut Update, write: &Write) {
     }
 }
 
-/// Requires that nothing exists under the name that rules out the set to create.
+/// Adds prerequisites to a DNS update, so that it fails if the name has records that cannot coexist with the record set
+/// to create. A CNAME cannot share its name with other types.
 fn require_room(update: &mut Update, write: &Write, writes: &[&Write]) {
     let here = writes.iter().filter(|other| other.name() == write.name());
     let leaving: Vec<u16> = here.filter(|it| it.deletes()).map(|it| it.code).collect();

@@ -15,7 +15,7 @@ use crate::{
     rdata,
 };
 
-/// A server, and the key that selects one of its views.
+/// One view of a DNS server: the server's address, and the TSIG key that selects the view.
 #[derive(Debug)]
 pub(crate) struct View {
     /// The code of the line that the view serves.
@@ -34,7 +34,7 @@ pub(crate) struct Stood {
     pub(crate) data: Vec<Vec<u8>>,
 }
 
-/// Why an update was not made.
+/// Why a dynamic DNS update (RFC 2136) was not applied.
 pub(crate) enum NotMade {
     /// A prerequisite is not met: the zone has changed.
     Unmet,
@@ -45,7 +45,7 @@ pub(crate) enum NotMade {
 }
 
 impl View {
-    /// Whether the server has the zone for this key.
+    /// Whether the server answers authoritatively for the zone when it is queried with this view's TSIG key.
     pub(crate) fn has(&self, host: &dyn Host, zone: &str) -> Result<bool, Error> {
         let what = format!("asking for the SOA of {zone}");
         let answer = self.ask(host, zone, &what, query(zone, rdata::SOA), Effect::Read)?;
@@ -224,7 +224,8 @@ impl View {
         Request { server: self.server.clone(), message, tsig: Some(self.tsig.clone()) }
     }
 
-    /// The records as a set, or `None` if the set is not managed or could not be written back.
+    /// Combines records of one name and type into a record set. `None` if the plugin does not manage that type, or
+    /// could not write the records back.
     fn stood(&self, records: &[Record]) -> Option<Stood> {
         let first = records.first()?;
         let rtype = name_of(first.code)?;

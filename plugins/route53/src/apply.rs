@@ -18,7 +18,7 @@ use crate::{
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 4;
 
-/// The changes of one call, and their results so far.
+/// The state of one `apply` call: the record changes to make in a zone, and their results so far.
 pub(crate) struct Apply<'a> {
     provider: &'a Route53,
     host: &'a dyn Host,
@@ -139,7 +139,8 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Finds out which changes of one name were refused, and makes the others.
+    /// After Route 53 has refused the changes of one name as a whole, retries them one by one, so that only the faulty
+    /// ones fail.
     fn resolve(&mut self, unit: &Unit, error: Error) {
         if let &[number] = unit.changes.as_slice() {
             self.judge(number, error);
@@ -197,8 +198,8 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Reads the name of a change again. If that fails, the error is the result of the change, since
-    /// nothing was written.
+    /// Rereads the record sets at the domain name that a change affects. If the read fails, its error becomes the
+    /// result of the change, since nothing was written.
     fn read_again(&mut self, number: usize) -> Option<Vec<RrSet>> {
         let read = match &self.stopped {
             Some(error) => Err(error.clone()),

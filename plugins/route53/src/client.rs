@@ -74,7 +74,7 @@ impl Client {
         Ok(finish(&request.send(host)?, Effect::Read, &format!("{root}Response"), what)?)
     }
 
-    /// Sends a change.
+    /// Sends a signed POST request that changes something at Route 53, and returns the parsed XML reply.
     pub(crate) fn post(
         &self,
         host: &dyn Host,
@@ -143,7 +143,7 @@ fn finish(response: &Response, effect: Effect, root: &str, what: &str) -> Result
     })
 }
 
-/// The error for a reply that is not as expected.
+/// The error for a reply that lacks expected content, which is treated like a lost reply.
 pub(crate) fn lost(effect: Effect, what: &str, missing: &str) -> Error {
     effect.lost(format!("{what}: the reply has {missing}"))
 }
@@ -183,7 +183,7 @@ impl<'a> Refusal<'a> {
                 return Failure::Refused(refused(message, text));
             }
             "NoSuchHostedZone" => Error::NotFound(text),
-            // These come with status 400 rather than 429, so they are recognised by their code.
+            // These throttling errors come with status 400 rather than 429, so they are recognised by their code.
             "Throttling" | "ThrottlingException" | "PriorRequestNotComplete" => {
                 response.throttled(text)
             }

@@ -26,7 +26,8 @@ pub(crate) fn strings_to_service(value: &str) -> String {
     rewrite(value, 10, |octet| format!("\\{octet:03o}"))
 }
 
-/// Rewrites each backslash with three digits. Other escaped characters stay as they are.
+/// Replaces each escape of a backslash and three digits in base `radix` with the text that `write` returns for that
+/// octet. Other escaped characters stay as they are.
 fn rewrite(text: &str, radix: u32, write: impl Fn(u8) -> String) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;

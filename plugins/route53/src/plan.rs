@@ -16,11 +16,12 @@ const MAX_RECORDS: usize = 1_000;
 /// The most characters in the values of one request.
 const MAX_CHARACTERS: usize = 32_000;
 
-/// The changes of one name, which may depend on each other, and what to write for them.
+/// The record set changes at one domain name, which may depend on each other, and the Route 53 deletions and creations
+/// that carry them out.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Unit {
     pub(crate) name: String,
-    /// The indices of the changes.
+    /// The positions of this unit's record set changes in the list of requested changes.
     pub(crate) changes: Vec<usize>,
     deletes: Vec<RrSet>,
     creates: Vec<RrSet>,
@@ -38,7 +39,7 @@ impl Unit {
 /// The plan for a list of changes: immediate results, and the writes to send.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
-    /// The results of changes that need no write, by index.
+    /// The results of the changes that need no write, each with the change's index in the request.
     pub(crate) settled: Vec<(usize, Result<Outcome, Error>)>,
     /// The writes for the changes that need them, grouped by name.
     pub(crate) units: Vec<Unit>,
@@ -174,8 +175,8 @@ pub(crate) fn portions(units: Vec<Unit>) -> Vec<Vec<Unit>> {
     portions
 }
 
-/// The `Changes` of a batch. Deletions come first, so that the other changes are not checked against
-/// sets that are about to go.
+/// Builds the content of the `Changes` element of a Route 53 batch request. Deletions come first, so that the other
+/// changes are not checked against sets that are about to be deleted.
 pub(crate) fn batch(units: &[Unit]) -> String {
     let mut changes = String::new();
     for set in units.iter().flat_map(|unit| &unit.deletes) {
@@ -187,8 +188,8 @@ pub(crate) fn batch(units: &[Unit]) -> String {
     changes
 }
 
-/// Orders the changes of one name: writes come before deletions, because a set is deleted only after its
-/// successor exists.
+/// Orders the changes at one domain name so that writes come before deletions. A record set is then deleted only after
+/// its replacement exists.
 pub(crate) fn one_by_one(numbers: &[usize], changes: &[Change]) -> Vec<usize> {
     let of_kind = |deletes: bool| {
         let numbers = numbers.iter().copied();

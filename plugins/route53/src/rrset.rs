@@ -24,7 +24,7 @@ pub(crate) const RECORD_TYPES: [&str; 15] = [
 /// How the service chooses among the sets of a name and type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Routing {
-    /// There is only one set.
+    /// Route 53's simple routing policy: the name and type have only one record set.
     Simple,
     /// Geolocation routing. The client's location corresponds to a line.
     Geo { line: String, id: String },
@@ -225,13 +225,13 @@ impl RrSet {
     }
 }
 
-/// A value in the canonical spelling.
+/// Converts a record value from Route 53's spelling to Portolan's canonical form.
 fn from_service(rtype: &str, value: &str) -> String {
     let value = strings_from_service(value);
     canonical(rtype, &value).unwrap_or(value)
 }
 
-/// A canonical content in the service's spelling.
+/// Converts a record's content from canonical form to the form that Route 53 uses.
 pub(crate) fn to_service(rtype: &str, content: &str) -> String {
     strings_to_service(&with_dots(rtype, content))
 }

@@ -34,7 +34,8 @@ impl Scope<'_> {
         format!("{day}/{}/{}/{TERMINATOR}", self.region, self.service)
     }
 
-    /// The messages of the chain of HMACs that starts with [`PREFIX`] and the secret.
+    /// The messages that the chain of HMACs signs in turn: the day, the region, the service, the terminator and the
+    /// string to sign. The first HMAC's key is [`PREFIX`] followed by the secret access key.
     pub fn steps(&self, string_to_sign: String) -> Vec<Vec<u8>> {
         let day = self.moment.basic_date();
         [&day, self.region, self.service, TERMINATOR, &string_to_sign]
@@ -117,7 +118,7 @@ impl<'a> Unsigned<'a> {
         Ok(format!("{ALGORITHM}\n{moment}\n{scope}\n{hash}"))
     }
 
-    /// The `Authorization` header for a signature.
+    /// Builds the value of the `Authorization` header that carries the request's signature.
     pub fn authorization(&self, access_key_id: &str, scope: &Scope, signature: &[u8]) -> String {
         format!(
             "{ALGORITHM} Credential={access_key_id}/{}, SignedHeaders={}, Signature={}",

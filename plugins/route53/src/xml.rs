@@ -3,7 +3,7 @@
 /// The maximum depth of elements. The service's replies are less than ten levels deep.
 const MAX_DEPTH: usize = 20;
 
-/// An element without its attributes.
+/// An XML element. Its attributes are not kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Element {
     pub(crate) name: String,
@@ -35,7 +35,7 @@ pub(crate) fn parse(document: &str) -> Option<Element> {
     after.trim_ascii().is_empty().then_some(root)
 }
 
-/// Skips a declaration or a comment, and returns what follows.
+/// Skips an XML declaration or comment, and returns the text that follows it.
 fn skip_remark(rest: &str) -> Option<&str> {
     let (inside, end) = match rest.strip_prefix("<?") {
         Some(inside) => (inside, "?>"),

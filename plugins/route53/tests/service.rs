@@ -332,7 +332,7 @@ async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let nowhere = bench.provider.read(&bench.host, "example.org", None, None);
     assert!(matches!(&nowhere, Err(Error::NotFound(text)) if text.contains("example.org")));
 
-    // This key may only read.
+    // Use an access key that has read-only permissions.
     let denied = apply(&host(&bench.vendor.reading_binding())).unwrap();
     assert!(
         matches!(&denied[0], Err(Error::Auth(text)) if text.contains("AccessDenied")),

@@ -157,15 +157,16 @@ impl RecordSet {
     }
 }
 
-/// Whether `extras` has the attribute values of a desired set. With `only`, just the attributes of that content are
-/// compared.
+/// Whether a record's `extras` text has the attribute values of the desired set `wanted`. If `only` gives a record's
+/// content, just that record's attributes are compared.
 pub(crate) fn are_met(wanted: &RecordSet, only: Option<&str>, extras: &str) -> bool {
     entries(&wanted.extras)
         .filter(|it| !it.0.is_empty() && only.is_none_or(|only| only == it.0))
         .all(|(content, name, value)| value.is_met_by(find(extras, content, name).as_ref()))
 }
 
-/// Splits `extras` into the plugin's own text and the encoded attribute entries.
+/// Splits a record set's `extras` string into two parts: the text that the plugin itself put there, and the encoded
+/// record attributes that follow it.
 pub(crate) fn split(extras: &str) -> (&str, &str) {
     extras.split_at_checked(extras.find(ENTRY).unwrap_or(extras.len())).unwrap_or_default()
 }
@@ -183,7 +184,8 @@ fn push(extras: &mut String, content: &str, name: &str, value: &AttributeValue) 
     }
 }
 
-/// The content, the name and the value of each entry.
+/// Decodes the attributes that are encoded in `extras`. Yields, for each one, the content of its record, the
+/// attribute's name, and its value.
 fn entries(extras: &str) -> impl Iterator<Item = (&str, &str, AttributeValue)> {
     extras.split(ENTRY).skip(1).filter_map(entry)
 }

@@ -18,7 +18,7 @@ wit_bindgen::generate!({
     pub_export_macro: true,
 });
 
-/// The world of migration policies.
+/// The generated bindings of the WIT world for slot migration policies.
 pub mod policy {
     wit_bindgen::generate!({
         path: "wit/migration-0.2.0",
@@ -30,7 +30,7 @@ pub mod policy {
     });
 }
 
-/// The world of providers with single records.
+/// The generated bindings of the WIT world for DNS providers whose API has single records instead of record sets.
 pub mod records {
     wit_bindgen::generate!({
         path: "wit/records-0.2.0",

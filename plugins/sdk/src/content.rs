@@ -37,7 +37,8 @@ pub fn with_a_labels(rtype: &str, content: &str) -> String {
     }
 }
 
-/// The canonical spelling for all common types, and for types that have only a number.
+/// Converts record contents to their canonical text form, for all common record types and for types that are known only
+/// by their number.
 pub mod all {
     use portolan_rdata::{Names, as_written};
 
@@ -48,8 +49,8 @@ pub mod all {
         canonical_in(rtype, content, &as_written)
     }
 
-    /// Like [`canonical`], for a service that writes host names in its own way: `names` makes each one
-    /// absolute.
+    /// Like [`canonical`], for a DNS service that writes host names in its own way: `names` converts each host name in
+    /// the record data to an absolute one.
     pub fn canonical_in(rtype: &str, content: &str, names: &Names<'_>) -> Result<String, String> {
         if matches!(rtype, "TXT" | "SPF") {
             super::txt_strings(content)?;

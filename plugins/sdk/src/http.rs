@@ -64,7 +64,8 @@ impl Request {
         Self { raw, effect }
     }
 
-    /// Sets the effect, for an API whose method does not tell it (such as reads by `POST`).
+    /// Sets whether the request reads or writes, for an API whose HTTP method does not show that (such as reads by
+    /// `POST`).
     #[must_use]
     pub fn effect(mut self, effect: Effect) -> Self {
         self.effect = effect;
@@ -96,7 +97,7 @@ impl Request {
         with_type
     }
 
-    /// Sets a body of any other type.
+    /// Sets the request's body to raw bytes, for content types that have no method of their own.
     #[must_use]
     pub fn body(mut self, body: impl Into<Vec<u8>>) -> Self {
         self.raw.body = body.into();

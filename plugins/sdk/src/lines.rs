@@ -23,13 +23,13 @@ pub const SHARED: [&str; 6] = [DEFAULT_LINE, "CT", "CU", "CMCC", "CNEdu", "OverS
 pub struct Codes(pub [&'static str; 6]);
 
 impl Codes {
-    /// The service's code for one of our lines.
+    /// Converts Portolan's code for an ISP line to the DNS vendor's code.
     pub fn theirs<'a>(&self, code: &'a str) -> &'a str {
         let place = SHARED.iter().position(|ours| *ours == code);
         place.map_or(code, |place| self.0[place])
     }
 
-    /// Our code for one of the service's lines.
+    /// Translates one of the DNS service's ISP line codes to Portolan's code.
     pub fn ours<'a>(&self, code: &'a str) -> &'a str {
         let place = self.0.iter().position(|theirs| *theirs == code);
         place.map_or(code, |place| SHARED[place])

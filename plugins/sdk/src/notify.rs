@@ -45,7 +45,7 @@ pub mod bindings {
 ///
 /// Every call from the daemon runs in a fresh instance, with a notifier that is made from the webhook's settings.
 pub trait Notifier: Sized {
-    /// The settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
+    /// The notifier's settings. The type should reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;
 
     /// Makes the notifier for one call, or says what is wrong with the settings.

@@ -18,7 +18,7 @@ use crate::{
 /// The name of the token in the manifest.
 pub const TOKEN: &str = "access-token";
 
-/// How an account gets a token.
+/// An OAuth 2.0 grant: the request with which an account obtains an access token.
 pub trait Grant {
     /// The URL of the token endpoint.
     fn url(&self) -> String;

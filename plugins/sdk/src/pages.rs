@@ -101,7 +101,7 @@ mod tests {
         for pages in [
             // An item was deleted, so another moved to the page that was already read.
             &[(3, &["1", "2"][..]), (2, &[])][..],
-            // An item was added, so another was read twice.
+            // An item was added between two pages, which shifted an item that was already read onto the next page.
             &[(3, &["1", "2"]), (3, &["2"])],
             // Fewer items arrived than announced.
             &[(3, &["1", "2"]), (3, &[])],

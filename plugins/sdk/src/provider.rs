@@ -43,8 +43,8 @@ pub trait Provider: Sized {
         Ok(String::new())
     }
 
-    /// The zone's id or other handle, as [`Provider::find_zone`] returns it. The daemon caches the handle, so this
-    /// sends no request there.
+    /// The zone's id or other handle, as [`Provider::find_zone`] returns it. When the plugin runs in the daemon, which
+    /// caches the handle, this sends no request.
     fn zone_handle(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
         match host.zone_handle() {
             Some(handle) => Ok(handle.to_owned()),

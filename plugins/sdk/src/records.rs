@@ -56,7 +56,7 @@ impl Item for Record {
     }
 }
 
-/// What a provider can do with the single records of its service.
+/// The operations of a provider whose DNS service manages individual records instead of record sets.
 pub trait Records: Provider {
     /// Set this if the service's error codes do not distinguish a duplicate, a conflict with a CNAME or a deleted
     /// record from other bad input. After a refusal, [`apply`] then rereads the name to find the cause.
@@ -103,15 +103,16 @@ pub trait Records: Provider {
     /// Deletes a record.
     fn delete(&self, host: &dyn Host, zone: &str, record: &Record) -> Result<(), Failure>;
 
-    /// Writes what the service stores for a set as a whole, after all of its records are written.
+    /// Writes any data that the DNS service stores per record set rather than per record. Called after all records of
+    /// the set are written.
     fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
         let _ = (host, zone, set);
         Ok(())
     }
 }
 
-/// Reads the record sets of the zone or of one name. The result is a single page, because such services page by record,
-/// which may split a set across pages.
+/// Reads the record sets of the zone or of one name. The result is always a single page, because the DNS service
+/// paginates by individual record, and its pages may split a record set.
 pub fn read<R: Records>(
     service: &R,
     host: &dyn Host,

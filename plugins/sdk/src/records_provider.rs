@@ -30,7 +30,8 @@ pub trait RecordsProvider: Sized {
         Ok(String::new())
     }
 
-    /// One page of the records of a zone, or of at least those with one name.
+    /// Lists one page of a zone's records. If `name` is given, only the records with that name are required, but others
+    /// may be included.
     fn list(
         &self,
         host: &dyn Host,

@@ -101,8 +101,8 @@ pub fn host_of(url: &str) -> &str {
     .unwrap_or_default()
 }
 
-/// Classifies a send error. If the server did not answer, returns the reason for use in a finding. If the request
-/// itself was not allowed, fails the call.
+/// Classifies the error from sending a request. If the server did not answer, returns the reason as text for the
+/// plugin's readiness report. If the request itself was not allowed, fails the plugin call.
 ///
 /// # Errors
 /// If the request was denied, or is malformed.

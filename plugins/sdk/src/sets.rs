@@ -118,7 +118,7 @@ pub fn holds<T: AsRef<str>>(record_types: &[T], rtype: &str) -> bool {
     record_types.iter().any(|known| known.as_ref() == wanted)
 }
 
-/// How the current record set compares with a change.
+/// Whether the existing record set matches a requested change's old state, its new state, or neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// The set already matches the change's `after`.
@@ -130,7 +130,8 @@ pub enum Standing {
 }
 
 impl Standing {
-    /// The outcome of the change if nothing has to be written, or `None` if the change can be made.
+    /// The outcome of a record change that needs no write, because the set is already as desired or has changed since
+    /// it was read. `None` if the change should be written.
     pub fn settled(self) -> Option<Outcome> {
         match self {
             Self::AsWanted => Some(Outcome::Already),
@@ -140,7 +141,8 @@ impl Standing {
     }
 }
 
-/// Compares the zone with a change. `current` is the set that exists under the change's key.
+/// Compares the zone's current state with the states before and after a change. `current` is the record set that now
+/// exists under the change's key.
 pub fn standing(change: &Change, current: Option<&RecordSet>) -> Standing {
     let alike = |one: Option<&RecordSet>, other: Option<&RecordSet>| match (one, other) {
         (None, None) => true,
@@ -175,8 +177,8 @@ pub fn same(one: &RecordSet, other: &RecordSet) -> bool {
 /// replace each other, the old set is deleted right before the new one is written.
 pub const RANKS: RangeInclusive<u8> = 0..=3;
 
-/// The position of `change` in the order of applying `changes`: 0 for a write, 1 and 2 for the deletion and the write
-/// of a CNAME replacement, and 3 for any other deletion.
+/// Ranks `change` for the order in which `changes` are applied, lowest first. Where a CNAME replaces other records or
+/// the reverse, the deletion gets 1 and the write 2. Any other write gets 0, and any other deletion 3.
 pub fn rank(change: &Change, changes: &[Change]) -> u8 {
     let is_cname = |change: &Change| change.key.rtype == "CNAME";
     let gives_way = changes.iter().any(|other| {
@@ -245,7 +247,7 @@ pub fn grouped<T>(
     groups
 }
 
-/// How messages name a set: `www.example.com A`, with the line unless it is the default.
+/// Formats a record set's key for messages: `www.example.com A`, with the ISP line unless it is the default.
 pub fn show(set: &RecordSet) -> String {
     let key = &set.key;
     match key.line.as_str() {

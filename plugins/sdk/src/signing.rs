@@ -36,7 +36,7 @@ pub fn query(pairs: &[(&str, String)]) -> String {
     query
 }
 
-/// The names of headers as signatures list them: `host;x-date`.
+/// Joins the headers' names with semicolons, as request signatures list them: `host;x-date`.
 pub fn names(headers: &[(&str, String)]) -> String {
     let names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
     names.join(";")

@@ -20,7 +20,8 @@ const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rf
 /// of paid plans.
 const MAX_BYTES_WEIGHTS: usize = 410_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
-/// The extra bytes allowed for a component that has the code for attributes and facts.
+/// The extra size, in bytes, allowed for a plugin component that includes the code for provider-specific record
+/// attributes and read-only facts about record sets.
 const BYTES_FOR_ATTRIBUTES: usize = 35_000;
 /// The extra bytes allowed for each code in a manifest's `lines`. A component holds its manifest twice, as a section
 /// and as data.

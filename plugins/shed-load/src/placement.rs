@@ -15,7 +15,8 @@ use crate::shed_load::Settings;
 
 const PARTS: u32 = 100;
 
-/// A load or capacity in millionths. With integers, a move and its reversal cancel out exactly.
+/// A site's load or capacity, multiplied by a million and rounded. With integers, moving load to another site and back
+/// restores exactly the same value.
 type Units = i128;
 
 fn units(figure: f64) -> Units {
@@ -32,7 +33,7 @@ struct Gauge {
 /// A line, and how many hundredths of its demand each candidate site serves.
 pub(crate) struct PlacedLine<'s> {
     pub(crate) line: &'s Line,
-    /// The site that last shed some of this line's demand.
+    /// The site from which some of this line's demand was last moved away because of overload.
     pub(crate) shed_by: Option<&'s str>,
     /// The demand of one part, which is a hundredth of the line's demand.
     part: Units,
@@ -85,7 +86,8 @@ impl<'s> Placement<'s> {
         Ok(Self { lines, sites, step })
     }
 
-    /// Moves demand between sites until no overloaded site can shed any more, and none can return to its default site.
+    /// Moves demand between sites until no overloaded site can shed any more, and no demand can return to its default
+    /// site.
     pub(crate) fn settle(&mut self) {
         loop {
             let mut has_moved = false;

@@ -24,7 +24,7 @@ impl Default for Settings {
     }
 }
 
-/// Sheds load by capacity.
+/// The steering policy that moves traffic away from sites whose load is too high for their capacity.
 pub struct ShedLoad(Settings);
 
 impl SteeringPolicy for ShedLoad {

@@ -89,7 +89,7 @@ impl ServiceRecord {
     }
 }
 
-/// What the service stores for the records of one name, type and line together.
+/// A record set as Volcengine stores it: the settings that all records of one name, type and line share.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ServiceSet {

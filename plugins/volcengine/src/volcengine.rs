@@ -27,7 +27,7 @@ use crate::{
 /// The host of the public API.
 const HOST: &str = "dns.volcengineapi.com";
 const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
-/// The most records per page of a whole zone.
+/// The page size for listing all records of a zone.
 const ZONE_PAGE: usize = 500;
 /// The page size for all lists except a whole zone's records. According to reports, the service refuses 500 with a
 /// filter.

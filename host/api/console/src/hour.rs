@@ -6,7 +6,7 @@ use portolan_types::Sample;
 use crate::render::typed;
 
 const STEP_S: u64 = 30;
-/// The highest value is drawn this far above the bottom, which leaves room for the stroke.
+/// The chart draws its highest value this far above the bottom, which leaves room at the top for the width of the line.
 const HEIGHT: f32 = 88.0;
 const BOTTOM: f32 = 96.0;
 

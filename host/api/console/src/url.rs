@@ -47,7 +47,7 @@ pub(crate) fn with(path: &str, name: &str, value: &str) -> String {
     format!("{path}{separator}{}={}", encode(name), encode(value))
 }
 
-/// The target if it is a page of the console, and the overview otherwise.
+/// Returns the URL `target` if it is a page of the web console, and the path of the overview page otherwise.
 pub(crate) fn local(target: &str) -> &str {
     let path = target.split('?').next().unwrap_or_default();
     let is_ours = (path.starts_with(HOME) || path == "/docs") && !path.contains(['.', '%', '\\']);

@@ -18,7 +18,7 @@ pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, InvalidFiel
     })
 }
 
-/// Reads fields, with `defaults` for those that are missing or null.
+/// Deserializes a `T` from `fields`, taking the values of missing or null fields from `defaults`.
 pub(crate) fn parse_with<T: DeserializeOwned>(
     fields: &Fields,
     defaults: &Value,

@@ -176,7 +176,7 @@ impl SectionEntry {
 
 pub(crate) type Entries = BTreeMap<String, SectionEntry>;
 
-/// An entry that is created, changed or deleted.
+/// A desired-state entry, such as a site, that is to be created, changed or deleted.
 pub(crate) struct EntryChange {
     pub(crate) section: &'static dyn Section,
     pub(crate) name: String,

@@ -39,7 +39,8 @@ pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
         &[&group::Group, &plugins::Plugins, &LineSourceResource, &ProviderResource];
     let next: &[&dyn Section] =
         &[&SiteResource, &ServiceResource, &zones::Zones, &WebhookResource, &clusters::Clusters];
-    // Credentials come before sites and services, whose health checks refer to them.
+    // Order the sections so that credentials come before sites and services, because the health checks of those refer
+    // to credentials.
     let (credentials, of_sites) = site_documents::SECTIONS.split_at(1);
     [first, credentials, next, of_sites, &[&SiteResources, &roles::Roles]].concat()
 });

@@ -1,4 +1,4 @@
-//! The entry point: export, diff and apply.
+//! The entry point for exporting, diffing and applying the desired state.
 
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use crate::section::{Section, SectionEntry};
 use crate::sections::{PROVIDERS, SECTIONS, SERVICES, ZONES, section_names};
 use crate::state::MOST_PROBLEMS;
 
-/// The state that a request describes.
+/// The desired state (configuration entries and DNS records) as parsed from a request.
 #[derive(Default)]
 pub(crate) struct Wanted {
     /// The sections that the request contains, keyed by section key.
@@ -128,7 +128,7 @@ pub(crate) fn zones_in(list: Option<&Value>) -> Vec<ZoneName> {
     names.collect()
 }
 
-/// Parses the fields of an entry, or returns the errors in them.
+/// Parses the fields of one entry of the desired state, such as a site. On failure, returns the invalid fields.
 fn read(
     section: &dyn Section,
     name: &str,

@@ -30,7 +30,8 @@ impl<'a> Accept<'a> {
         self.find(media_type).unwrap_or(0.0)
     }
 
-    /// The quality of a type by the most specific range that covers it.
+    /// The quality (`q` value) of a media type, taken from the most specific range in the `Accept` header that covers
+    /// it.
     pub(crate) fn quality(&self, media_type: &str) -> f32 {
         let family = media_type.split('/').next().unwrap_or_default();
         self.find(media_type)

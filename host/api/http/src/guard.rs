@@ -52,7 +52,7 @@ enum Item {
     Unread,
 }
 
-/// A request that the guard has admitted.
+/// A request that has passed the route's access check.
 pub(crate) struct Admitted {
     pub(crate) permit: Option<Permit>,
     pub(crate) identity: Identity,
@@ -62,7 +62,7 @@ pub(crate) struct Admitted {
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
-/// A request that the guard has refused.
+/// An API request that has failed the access checks (`Guard`), with its error and its audit entry.
 pub(crate) struct Refused {
     error: ApiError,
     /// The client's address if it sent a wrong credential, so that further guesses can be throttled.

@@ -130,7 +130,7 @@ impl FromStr for HostName {
         let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = match bracketed {
             Some(v6) => {
-                // A zone (`%eth0`) only has a meaning on the client's machine (RFC 6874).
+                // Drop an IPv6 zone identifier (`%eth0`), which has a meaning only on the client's machine (RFC 6874).
                 let v6 = v6.split('%').next().unwrap_or_default();
                 let ip: Ipv6Addr = v6.parse().map_err(|_| wrong())?;
                 Host::Address(IpAddr::V6(ip).to_canonical())
@@ -224,7 +224,7 @@ fn asked(request: &Request) -> Result<Vec<HostName>, ApiError> {
     named.map(|name| name.parse().map_err(|error: NoHost| bad_host(error.to_message()))).collect()
 }
 
-/// The origin of the page that sends the request, if a page does.
+/// The request's `Origin` header, which names the web page that sent it. `None` if there is no such header.
 fn origin(request: &Request) -> Result<Option<Origin>, ApiError> {
     let mut origins = request.headers().get_all(header::ORIGIN).iter();
     let (Some(origin), second) = (origins.next(), origins.next()) else {

@@ -22,7 +22,7 @@ const BODY_LIMIT: usize = 64 << 10;
 /// The maximum lifetime of an invitation, so that a forgotten one does not stay valid forever.
 const LONGEST: Duration = Duration::from_secs(7 * 24 * 3_600);
 
-/// `POST /api/v1/members/invitations`: an invitation for one new member.
+/// `POST /api/v1/members/invitations`: creates an invitation for one new member.
 pub(crate) async fn create(
     State(state): Shared,
     Json(invite): Json<Invite>,

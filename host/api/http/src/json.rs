@@ -23,9 +23,10 @@ use crate::identity::Client;
 use crate::openapi::{Argument, Operation, Reply};
 use crate::upload::receive;
 
-/// The largest body of a native route.
+/// The size limit, in bytes, of a request body in Portolan's own API, as opposed to the routes that imitate another
+/// program's API.
 const NATIVE_LIMIT: usize = 4 << 20;
-/// A body up to this size needs no memory reservation, because it cannot grow large when it is parsed.
+/// A request body of up to this many bytes needs no memory reservation, because it cannot grow large when it is parsed.
 const UNWEIGHED: usize = 512;
 /// If receiving a body takes longer than this, the client's rights are checked again.
 const SLOW: Duration = Duration::from_millis(100);

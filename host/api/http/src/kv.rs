@@ -114,7 +114,8 @@ pub(crate) async fn get(
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
     let mut item = state.kv.get(&key, consistency).await?;
     if let Some(length) = item.take_if(|it| it.value.len() > SHORT).map(|it| it.value.len()) {
-        // Drop a large value while waiting for memory, and read it again afterwards.
+        // Do not hold a large value while waiting for the memory reservation. It has been dropped, and is read again
+        // afterwards.
         client.reserve(length).await?;
         item = state.kv.get(&key, Consistency::Stale).await?;
     }
@@ -127,7 +128,8 @@ pub(crate) async fn get(
         )));
     };
     let media_type = str::from_utf8(&item.value).map_or(BINARY, |_| TEXT);
-    // A browser must never run a value as a page or a script of the console's origin.
+    // Use a harmless content type and `nosniff`: a browser must never run a stored value as a page or a script of the
+    // console's origin.
     let headers = [(header::CONTENT_TYPE, media_type), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
     let mut response = match conditions.is_cached(item.revision)? {
         true => StatusCode::NOT_MODIFIED.into_response(),

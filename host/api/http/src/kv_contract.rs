@@ -31,7 +31,7 @@ const REASON: HeaderName = HeaderName::from_static("portolan-error");
 /// The most bytes that JSON needs for one byte of text: `\u0001`.
 const ESCAPED: usize = 6;
 
-/// The size of one piece of `/read-all`, in bytes.
+/// The size of one chunk of the streamed response to `/read-all`, in bytes.
 const CHUNK: usize = 64 << 10;
 /// The maximum number of keys scanned for one chunk of `/read-all`. It bounds the work when the client may read none of
 /// them.

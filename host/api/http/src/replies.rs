@@ -28,7 +28,7 @@ impl<T: JsonSchema> Reply for Created<T> {
     }
 }
 
-/// 202, with JSON.
+/// An HTTP response with status 202 Accepted and a JSON body.
 pub(crate) struct Accepted<T>(pub(crate) T);
 
 impl<T: Serialize> IntoResponse for Accepted<T> {

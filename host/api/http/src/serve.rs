@@ -75,12 +75,12 @@ pub struct Security {
     strangers: Arc<RefusalLog>,
 }
 
-/// An address may have this many times as many connections as it may have concurrent handshakes.
+/// The connection limit of one client address, as a multiple of its limit on concurrent TLS handshakes.
 const CONNECTIONS: usize = 4;
 
 impl Security {
-    /// With `is_open`, the listener serves plain HTTP as well as TLS. `handshakes` limits the concurrent handshakes of
-    /// one address.
+    /// Creates the listener's security settings. With `is_open`, it serves plain HTTP as well as TLS. `handshakes`
+    /// limits the concurrent TLS handshakes from one address.
     pub fn new(is_open: bool, certificates: Arc<Certificates>, handshakes: usize) -> Self {
         Self {
             is_open,

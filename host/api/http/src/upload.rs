@@ -26,7 +26,7 @@ use crate::memory::{self, SHORT, UNCOUNTED};
 
 /// How long a body may take to arrive.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
-/// How long an unread body is drained.
+/// How long the server keeps reading and discarding a request body that the handler has not read.
 const TAKEN_FOR: Duration = Duration::from_secs(30);
 
 /// Waits for a body of at most `limit` bytes.
@@ -122,7 +122,7 @@ fn too_large(limit: usize) -> ApiError {
     )
 }
 
-/// A body as it comes from the connection. When it is dropped, the rest is drained.
+/// A request body as it arrives from the connection. When it is dropped, the unread rest is read and discarded.
 pub(crate) struct Upload {
     /// The first frame, which was read from `body` early to see whether the body is complete.
     first: Option<Result<Frame<Bytes>, hyper::Error>>,

@@ -19,7 +19,7 @@ use super::certificates::Certificates;
 /// The protocol that the first bytes of a connection indicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Opening {
-    /// A TLS handshake record.
+    /// The connection begins with a TLS handshake record.
     Tls,
     /// The preface of HTTP/2 with prior knowledge (RFC 9113, 3.3).
     Http2,

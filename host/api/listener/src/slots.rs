@@ -137,8 +137,8 @@ impl Slot {
         self.occupy(|table| table.busy < table.limit - table.limit.div_ceil(SPARE))
     }
 
-    /// Marks the connection as busy for another member, a health probe or an already admitted request, which may use
-    /// the reserved slots. Returns `None` if it was evicted.
+    /// Marks the connection as busy with a request that may use the listener's reserved connection slots: one from
+    /// another member, a health probe, or an already admitted request. Returns `None` if the connection was evicted.
     pub fn for_member(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|_| true)
     }

@@ -29,7 +29,7 @@ const CHUNK_BYTES: usize = 4_096;
 /// How often the token of an idle client is checked.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// TCP, or TLS over it.
+/// A client's connection: plain TCP, or TLS over TCP.
 trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ClientStream for S {}
 

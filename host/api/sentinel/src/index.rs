@@ -1,4 +1,4 @@
-//! All replica sets by their names, as of one revision.
+//! The index in which the Sentinel port looks up replica sets by name. It reflects one revision of the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -5,7 +5,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 use crate::events::SentinelEvent;
 
-/// Why a connection ends.
+/// Why a client's connection to the Sentinel port ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Disconnect {
     /// The client has left.

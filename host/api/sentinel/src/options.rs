@@ -61,7 +61,7 @@ pub enum SentinelOptionError {
         option: &'static str,
         range: RangeInclusive<u64>,
     },
-    /// The options for clear text are incomplete.
+    /// The settings for Sentinel connections without TLS are incomplete.
     #[error(
         "sentinel.clear_text_networks needs sentinel.password_file or sentinel.public_sets, and each of those needs the networks"
     )]

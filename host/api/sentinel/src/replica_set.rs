@@ -109,7 +109,8 @@ impl ReplicaSet {
         set
     }
 
-    /// The replica set's name besides its path: its `sentinel_name`, or else the cluster's name.
+    /// The replica set's short name, an alternative to its full `namespace/cluster` path: its `sentinel_name`, or else
+    /// the cluster's name.
     pub(crate) fn short_name(&self) -> &str {
         let cluster = self.path.rsplit('/').next().unwrap_or_default();
         self.sentinel_name.as_deref().unwrap_or(cluster)

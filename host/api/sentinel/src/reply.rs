@@ -18,7 +18,7 @@ pub(crate) enum RespVersion {
 #[derive(Default)]
 pub(crate) struct Reply {
     pub(crate) version: RespVersion,
-    /// Finished pieces, which come before `tail`.
+    /// The completed pieces of the buffered output. They are sent before the bytes in `tail`.
     chunks: Vec<Bytes>,
     tail: Vec<u8>,
 }

@@ -1,6 +1,7 @@
 //! Parses commands: arrays of bulk strings, which are the same in RESP2 and RESP3, and inline commands.
 //!
-//! A length is checked before its bytes arrive, and nothing nests. So a client cannot make the parser allocate.
+//! The parser checks each declared length before the bytes arrive, and accepts no nested arrays. So a client cannot
+//! force it to allocate memory.
 
 /// The maximum size of a command in bytes, including its framing.
 pub const MAX_BYTES: usize = 4_096;

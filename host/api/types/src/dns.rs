@@ -141,7 +141,7 @@ pub struct OneProvider {
     pub provider: Option<String>,
 }
 
-/// The query of a request about one ISP line of a service, or about all.
+/// The query parameters of a request that applies either to one ISP line of a service or to all of its lines.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct OneLine {

@@ -26,7 +26,7 @@ pub struct Members {
     pub members: Vec<MemberStatus>,
 }
 
-/// A member after a change.
+/// A member of the Raft group, as it is after a membership change.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedMember {
     /// The member's id.
@@ -37,7 +37,7 @@ pub struct ChangedMember {
     pub role: MemberRole,
 }
 
-/// The leader after a transfer.
+/// The group's leader after a transfer of leadership.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Leader {
     /// The id of the new leader.

@@ -133,7 +133,7 @@ impl QuotaAccount {
         self.take_of(rates, &[], patience).await
     }
 
-    /// Like `take`, for a request that also counts against the quotas of these kinds.
+    /// Like `take`, for a request that also counts against `kinds`, the quotas for particular kinds of request.
     pub async fn take_of(
         &self,
         rates: &[Rate],

@@ -1,4 +1,4 @@
-//! A quota, as a vendor publishes it.
+//! The rate limit of an API, in the form in which vendors publish it.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub fn rates(declared: &[Rate], own: Option<NonZeroU32>) -> Vec<Rate> {
 }
 
 impl Rate {
-    /// `seconds` as a duration.
+    /// The length of the rate limit's time window (`seconds`), as a `Duration`.
     pub fn window(&self) -> Duration {
         Duration::from_secs(self.seconds.get().into())
     }

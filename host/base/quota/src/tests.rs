@@ -17,8 +17,8 @@ fn rate(requests: u32, seconds: u32) -> Rate {
     }
 }
 
-/// Asks for one request at each of the times in `asked_ms`, and returns when each was allowed, in milliseconds since
-/// the start.
+/// Asks the quota for permission to send one request at each of the times in `asked_ms`. Returns when each was allowed,
+/// in milliseconds since the start.
 async fn departures(rates: &[Rate], asked_ms: &[u64]) -> Vec<u128> {
     let account = Arc::<Quotas>::default().account(Priority::Failover, 0);
     let (start, mut sent) = (Instant::now(), Vec::new());

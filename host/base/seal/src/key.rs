@@ -23,7 +23,8 @@ const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 24;
 /// The version of the sealed format, which is the first byte of a sealed value. The id of its key follows.
 const VERSION: u8 = 2;
-/// The version of the older sealed format, in which a value does not name its key.
+/// The version number of the older format of sealed (encrypted) values, which does not include the id of the encryption
+/// key.
 const NAMELESS: u8 = 1;
 /// The HMAC label from which the signing key is derived. A separate key is derived so that the same key is not used for
 /// both encryption and signing.
@@ -120,7 +121,7 @@ impl ClusterKey {
         KeyRing::new(keys.collect::<Option<Vec<SealingKey>>>()?).map(Self::of)
     }
 
-    /// Replaces the keys of this value and all its clones.
+    /// Replaces the keys in this `ClusterKey`, and in all its clones, with those of `other`.
     pub fn replace_with(&self, other: &ClusterKey) {
         let ring = other.0.read().clone();
         *self.0.write() = ring;
@@ -156,7 +157,7 @@ impl ClusterKey {
         opened.ok_or(SealError)
     }
 
-    /// Whether a value was sealed with the current first key, and so needs no resealing.
+    /// Whether a value was encrypted with the key that is currently used for new values, and so needs no re-encryption.
     pub fn has_sealed(&self, sealed: &[u8]) -> bool {
         match sealed.split_first() {
             Some((&VERSION, rest)) => rest.starts_with(self.0.read().first.id.as_bytes()),
@@ -325,7 +326,7 @@ mod tests {
     fn the_first_key_seals_and_signs_and_all_of_them_open_and_verify() {
         let (old, new) = (ClusterKey::random(), ClusterKey::random());
         let (sealed, signature) = (old.seal("here", b"secret"), old.sign("here", b"value"));
-        // In the first stage of a rotation, the new key is held but does not seal yet.
+        // In the first stage of a key rotation, members have the new key but still encrypt with the old one.
         let both = old.and(&new);
         assert_eq!(both.ids(), [old.ids(), new.ids()].concat());
         assert!(both.has_sealed(&sealed));

@@ -72,7 +72,7 @@ impl Identity {
         &self.chain[0]
     }
 
-    /// The rest of the chain: the certificates of the issuers.
+    /// The certificate chain without this identity's own certificate: only those of its issuers.
     pub(crate) fn above(&self) -> &[CertificateDer<'static>] {
         &self.chain[1..]
     }

@@ -41,7 +41,7 @@ impl Cause {
         written.remove(at).map(|(_, cause)| cause)
     }
 
-    /// Makes a new span a part of the write's trace.
+    /// Adds a new span to the trace of the write that caused it, as a child of that write's span.
     pub fn leads_to(self, span: &Span) {
         // Setting the parent fails only if traces are not exported.
         let _ = span.set_parent(Context::new().with_remote_span_context(self.0));

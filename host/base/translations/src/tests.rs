@@ -38,8 +38,8 @@ fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
             if !id.contains('{') {
                 let call = &after[..end_of_call(after)];
                 let error = before.rsplit_once("#[error(").filter(|_| start.starts_with('#'));
-                // The command line prints these messages, so a remedy must name a command and not an API route. The
-                // `/v1` errors are exempt, because only programs read them.
+                // The command line prints the translated messages, so the remedy in a message must name a command and
+                // not an API route. The `/v1` errors are exempt, because only programs read them.
                 let has_route = [call, error.unwrap_or_default().1]
                     .iter()
                     .any(|it| it.contains("/api/v1") || it.contains("…/"));

@@ -56,7 +56,7 @@ pub enum Argument {
     List(Vec<Argument>),
     /// A nested message.
     Message(Arc<Meaning>),
-    /// Prose that has no id, because it comes from outside or from an earlier release.
+    /// Text that has no translation id, because it comes from outside Portolan or from an earlier release.
     Verbatim {
         text: String,
     },

@@ -18,7 +18,7 @@ pub struct Sample {
     pub value: f32,
 }
 
-/// The highest value of each half minute of the last hour.
+/// A time series that keeps the highest measurement of each 30-second interval of the last hour.
 #[derive(Debug, Clone, Default)]
 pub struct Series {
     last_step: u64,

@@ -59,7 +59,7 @@ impl Bench {
             (PluginKind::SiteResource, None) => {
                 let unfit = |error| AuthorError::Argument(format!("{error}; see --setting"));
                 let resource = plugin.resource(grants).map_err(unfit)?;
-                // The plugin has no host granted, so the call ends at its first HTTP request.
+                // The plugin is not allowed to contact any host, so the call ends at its first HTTP request.
                 median(CALLS, async || {
                     Ok::<_, portolan_sandbox::CallError>(resource.observe().await)
                 })

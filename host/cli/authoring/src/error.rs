@@ -1,4 +1,4 @@
-//! Why a command failed.
+//! The errors of the commands for plugin authors.
 
 use std::io;
 use std::path::{Path, PathBuf};

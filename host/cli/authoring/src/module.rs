@@ -73,7 +73,7 @@ fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
             "args_get" | "environ_get" | "random_get" | "sched_yield" => "i32.const 0",
             "proc_exit" => "unreachable",
             _ if signature.results().is_empty() => "",
-            // EBADF
+            // Every other stub returns 8, which is the WASI error `EBADF`.
             _ => "i32.const 8",
         };
         functions.insert(name, format!("(func (export {name:?}) {header} {body})"));

@@ -50,7 +50,7 @@ enum Function {
     Lines,
     /// The record sets of a zone, as the daemon sees them
     Read,
-    /// The plan of a policy, checked as the daemon checks it
+    /// The slot moves that a balancing policy proposes, checked as the daemon checks them
     Propose,
     /// A test message, sent by a notifier
     Deliver,

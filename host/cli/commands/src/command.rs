@@ -24,7 +24,7 @@ use crate::tls::TlsCommand;
 use crate::webhook::WebhookCommand;
 use crate::{ClientError, Run};
 
-/// The commands that ask a server.
+/// The subcommands that work by sending requests to a Portolan server.
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
     /// Read, write, watch and lock keys

@@ -90,7 +90,7 @@ pub enum KvCommand {
     Lock(Lock),
 }
 
-/// A key and its new value.
+/// The arguments of `portolan kv put`: a key and its new value.
 #[derive(Debug, Args)]
 pub struct Put {
     /// The key

@@ -73,7 +73,7 @@ pub(crate) fn show_listed(
     }
 }
 
-/// Prints JSON, or an outline of it.
+/// Prints a JSON value: as JSON with `--json`, and otherwise as a readable outline of its fields.
 pub(crate) fn show_fields(session: &Session, fields: &Value) -> Result<(), ClientError> {
     match session.json() {
         true => session.show_json(fields),
@@ -152,7 +152,7 @@ pub(crate) fn unchanged<View>(reply: &Reply<View>) -> Option<Precondition> {
     Some(Precondition::Unchanged(reply.tag()?.to_owned()))
 }
 
-/// The fields whose flags were given.
+/// Collects the JSON fields for those command-line flags that the user has given.
 pub fn given<const N: usize>(flags: [(&str, Option<Value>); N]) -> Fields {
     let field = |(name, value): (&str, Option<Value>)| Some((name.to_owned(), value?));
     flags.into_iter().filter_map(field).collect()

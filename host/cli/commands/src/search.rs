@@ -24,7 +24,7 @@ impl Run for Search {
     }
 }
 
-/// A table of the hits, and a line for each kind that has more.
+/// Formats search results as a table of the hits, plus a line for each kind of item that has more hits than are shown.
 fn text(groups: &[HitGroup], width: Option<u16>) -> String {
     let (mut rows, mut notes) = (Vec::new(), Vec::new());
     for group in groups {

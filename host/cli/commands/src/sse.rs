@@ -1,6 +1,6 @@
 //! A parser for server-sent events (WHATWG HTML, 9.2.6), limited to the features that Portolan uses.
 
-/// One event.
+/// One server-sent event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Message {
     /// The event's number, if the server sent one.

@@ -14,7 +14,7 @@ use crate::follow::{self, StreamItem};
 use crate::table::time;
 use crate::{ClientError, Run, Session};
 
-/// Which entries to show.
+/// The flags of `portolan timeline`, which select the entries to show.
 #[derive(Debug, Args)]
 pub struct Timeline {
     /// Only from this time on, such as "2h ago", "yesterday 18:00" or "2026-03-01 14:30"

@@ -51,7 +51,7 @@ pub enum WebhookCommand {
     Grant {
         /// The webhook
         name: String,
-        /// The hosts
+        /// The hosts that the webhook's plugin may reach
         #[arg(value_name = "[https://]HOST[:PORT]|JSON", required_unless_present = "private", value_parser = host)]
         hosts: Vec<Value>,
         /// A host that may have private addresses; may be given several times

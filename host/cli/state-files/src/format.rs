@@ -10,7 +10,7 @@ use crate::{json, toml, yaml};
 /// short its text.
 const MAX_VALUES: usize = 5_000_000;
 
-/// The format of a file.
+/// The format of a desired-state file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateFormat {
     /// YAML 1.2, with the merge key `<<`.

@@ -41,7 +41,7 @@ impl Resolver {
         self.plugins.insert(name, Shape::of(settings));
     }
 
-    /// The state that the files describe.
+    /// Converts the parsed state files to the desired state that the server takes.
     pub fn resolve(&self, files: &StateFiles) -> Resolved {
         let mut pass = Pass { resolver: self, files, path: Vec::new(), out: Resolved::default() };
         let state = pass.map(&files.sections, &self.state);

@@ -20,7 +20,7 @@ static ANY: Shape = Shape {
     items: None,
 };
 
-/// All types that a field takes, whichever alternative of its schema allows them.
+/// All value types (text, number and so on) that a field accepts, combined over all alternatives of its schema.
 #[derive(Default)]
 pub(crate) struct Shape {
     pub(crate) takes_text: bool,

@@ -145,7 +145,7 @@ fn is_pem(text: &str) -> bool {
     is_plain && text.starts_with("-----BEGIN ") && text.ends_with("-----\n")
 }
 
-/// A value on one line of YAML.
+/// Formats a value in YAML's flow style, on a single line.
 struct Flow<'a>(&'a Value);
 
 impl fmt::Display for Flow<'_> {

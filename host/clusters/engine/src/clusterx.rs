@@ -206,8 +206,9 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // If the node is still a master, cap the limit at its current sequence number. Any write that it accepts after
-        // this probe exists only on this node, even if its sequence number is behind the shard's.
+        // The limit is the last sequence number that the node may share with its shard. If the node is still a master,
+        // cap it at the node's current sequence number: any write that it accepts after this probe exists only on this
+        // node, even if its sequence number is behind the shard's.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }

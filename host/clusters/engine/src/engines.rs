@@ -41,12 +41,12 @@ impl Engines {
         }
     }
 
-    /// The engine that reads this kind of server.
+    /// The engine for read-only operations on this kind of database server.
     pub fn of(&self, kind: EngineKind, mode: ClusterMode) -> &dyn Engine {
         self.commands(kind, mode)
     }
 
-    /// The engine that changes this kind of server.
+    /// Returns the engine whose commands change servers of this kind and cluster mode.
     pub fn commands(&self, kind: EngineKind, mode: ClusterMode) -> &dyn EngineCommands {
         match (kind, mode) {
             (EngineKind::Kvrocks, ClusterMode::Sharded) => &*self.kvrocks,

@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn kvrocks_has_only_an_estimate_of_its_keys() {
-        // From Kvrocks 2.14.0 with three keys.
+        // This `INFO` output comes from a Kvrocks 2.14.0 server that held three keys.
         let figures = NodeFigures::of(
             "kvrocks_version:2.14.0\r\nredis_version:4.0.0\r\nused_memory_rss:33632256\r\n\
              db0:keys=0,expires=0,avg_ttl=0,expired=0\r\nestimate_keys[metadata]:3\r\n",

@@ -41,7 +41,7 @@ pub(crate) use self::topology::set_nodes_by_force;
 
 /// Part of the error of a node that belongs to no cluster. Older servers put `ERR ` in front.
 const NOT_INITIALISED: &str = "The cluster is not initialized";
-/// Part of the error for a subcommand of `CLIENT` that the node does not know.
+/// Text in the error that a Kvrocks node returns for a `CLIENT` subcommand that it does not know.
 const NO_SUCH_CLIENT_COMMAND: &str = "try CLIENT";
 /// The setting by which a node keeps its topology in `nodes.conf`. Switching it off deletes that file.
 const PERSIST: &str = "persist-cluster-nodes-enabled";

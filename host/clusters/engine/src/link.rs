@@ -119,7 +119,7 @@ pub(crate) struct NodeConnections {
     answer_timeout: Duration,
     /// Whether a connection that breaks is made again.
     reconnects: bool,
-    /// Whether dropping a connection discards the commands that have not arrived yet.
+    /// Whether dropping a connection aborts it, which discards the commands that have not reached the server yet.
     aborts: bool,
     links: Arc<Mutex<HashMap<NodeAddr, Arc<CachedConnection>>>>,
 }
@@ -243,8 +243,8 @@ impl NodeConnections {
         }
     }
 
-    /// Sends commands to one of a node's databases, and reads all answers. The commands go together with the
-    /// change of the database and back, so other users of the connection do not notice.
+    /// Sends commands to one of a node's numbered databases, and reads all answers. One pipeline selects that database,
+    /// runs the commands and switches back, so other users of the connection are not affected.
     pub(crate) async fn within<T: FromRedisValue>(
         &self,
         node: &NodeAccess,

@@ -233,7 +233,7 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Whether the node is a master that no fence keeps from taking writes.
+    /// Whether the node is a master whose writes have not been blocked (fenced).
     pub fn is_unfenced_master(&self) -> bool {
         self.role == Role::Master && !self.is_fenced
     }
@@ -307,9 +307,10 @@ pub struct SinceStart {
 /// a master starts a new one whenever it starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// The replication id of the history.
+    /// The replication id that identifies the history of the node's data.
     pub id: String,
-    /// The id of the history that this one continues, and the sequence number up to which the node has that history.
+    /// The id of the earlier replication history that this one continues, and the sequence number up to which the node
+    /// has that earlier history.
     pub parent: Option<(String, u64)>,
     /// The number of keys on the node.
     pub keys: u64,

@@ -40,7 +40,7 @@ pub struct Profile {
     acknowledgements: Vec<(String, u16, u64)>,
 }
 
-/// The space for a node's data, in bytes.
+/// The used space and the size limits for a node's data, in bytes.
 #[derive(Clone, Copy, Default)]
 struct Room {
     used: u64,
@@ -91,7 +91,8 @@ impl KnownCommands {
     }
 }
 
-/// The node whose profile is read.
+/// The database node whose configuration profile (such as its settings, users and modules) is being read, with the
+/// connections to it.
 #[derive(Clone, Copy)]
 pub(crate) struct Asked<'a> {
     pub(crate) links: &'a NodeConnections,

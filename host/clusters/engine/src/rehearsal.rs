@@ -147,7 +147,8 @@ pub(crate) async fn admits_replica(
         password: login.password.clone(),
         ..master.clone()
     };
-    // A replica of Kvrocks sends its password only when it is asked for one.
+    // A Kvrocks replica sends its password only if the master requires one, so skip this login test for a Kvrocks
+    // master without a password.
     if replica != *master && (kind == EngineKind::Redis || master.password.is_some()) {
         let link = NodeConnections::single(CLIENT_NAME, &replica).await?;
         if let Err(error @ NodeError::Password(_)) =

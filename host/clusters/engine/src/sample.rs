@@ -18,7 +18,7 @@ const KEYS: usize = 200;
 const DATABASES: usize = 16;
 /// The percentage of sampled keys that must be equal. The rest may have been written since the two servers diverged.
 const EQUAL_PERCENT: usize = 90;
-/// Strings are compared only up to this byte index.
+/// When the string values of sampled keys are compared between two servers, only the bytes up to this index count.
 const LAST_BYTE: &str = "255";
 
 /// How many keys a comparison with a master reads per page (`PAGE`), and at most in total (`COMPARED`).
@@ -27,7 +27,7 @@ const COMPARED: u64 = 50_000;
 /// The allowance for clock skew: a key with less time to live than this may already have expired on another server.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// The limits of a stored sample: the number of keys, and the length of a key's name in bytes.
+/// The limits of a stored sample of a server's keys: the number of keys, and the length of a key's name in bytes.
 const STORED: (usize, usize) = (16, 128);
 
 /// Sampled keys of a server, by database. Each key has a digest of its type, its size and the start of its value.

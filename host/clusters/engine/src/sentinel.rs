@@ -121,7 +121,8 @@ pub async fn listen_to_sentinels(node: &NodeAccess) -> Result<Vec<Hello>, NodeEr
     Ok(hellos.collect().await)
 }
 
-/// How many Sentinels must be alive to replace the master of this name: its quorum, and a majority of all that are known.
+/// How many Sentinels must be alive to fail over the master called `name`: its configured quorum or a majority of all
+/// known Sentinels, whichever is larger.
 pub async fn votes_needed(sentinel: &NodeAccess, name: &str) -> Result<u32, NodeError> {
     let link = NodeConnections::new("portolan");
     let master: Fields = link.ask(sentinel, &command(&["SENTINEL", "MASTER", name])).await?;

@@ -43,8 +43,8 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
         && probe.cluster_state != ClusterState::Outside
         && probe.sequence < limit;
     match compared {
-        // The master has all of the node's present writes, so the limit is the node's current sequence number. Later
-        // writes are not covered, because they may still come from the old master.
+        // The master has all writes that the node has now, so their shared history reaches the node's current sequence
+        // number. The node's later writes do not count as shared, because they may still come from the old master.
         Some(LogComparison::Contained) => probe.sequence,
         Some(LogComparison::Diverged { shared: Some(shared), .. }) => limit.min(shared),
         _ if has_lost => 0,

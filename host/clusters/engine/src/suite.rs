@@ -25,7 +25,7 @@ pub use single::{
     keys_are_counted,
 };
 
-/// An engine broke its contract.
+/// A failed conformance check: a database engine did not behave as its interface requires.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{step}: {message}")]
 pub struct ScenarioFailure {
@@ -35,10 +35,11 @@ pub struct ScenarioFailure {
     pub message: String,
 }
 
-/// The result of a scenario.
+/// The result of a test scenario of the engine conformance suite.
 pub type ScenarioResult<T = ()> = Result<T, ScenarioFailure>;
 
-/// Servers of one kind, and the engine to test on them.
+/// The test environment of the engine conformance suite: database servers of one kind, and the engine to test against
+/// them.
 #[async_trait(?Send)]
 pub trait Stage {
     /// The engine under test.

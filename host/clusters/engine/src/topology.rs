@@ -85,7 +85,8 @@ pub struct Topology {
     pub members: Vec<TopologyNode>,
     /// Nodes that were removed or are gone for good, for engines whose nodes remember them.
     pub removed: Vec<NodeId>,
-    /// Slots in a migration. If the nodes manage slots on their own, a topology does not say who owns these.
+    /// The slots that are being migrated. Where the nodes manage slot ownership themselves, the topology does not
+    /// determine who owns these slots.
     pub migrating: SlotSet,
     /// The slot ranges that may be half moved, each with the master of its target shard. Stopped migrations are
     /// included.
@@ -109,8 +110,8 @@ impl Topology {
         member(member(id)?.master.as_ref()?)
     }
 
-    /// Makes `heir` a master that owns the slots of `master`. Sending the result to `master` fences it: it redirects
-    /// its clients to `heir`, and still feeds its replicas.
+    /// Makes `heir` a master that owns the slots of `master`. Sending the resulting topology to `master` stops its
+    /// writes (fences it): it redirects its clients to `heir`, but still replicates to its replicas.
     pub fn hand_over(&mut self, master: &NodeId, heir: &NodeId) {
         let position = |id: &NodeId| self.members.iter().position(|member| member.id == *id);
         if let Some((from, to)) = position(master).zip(position(heir)) {

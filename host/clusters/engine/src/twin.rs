@@ -49,7 +49,7 @@ use crate::topology::Topology;
 /// How long a call to a hung node waits before it fails. The real engines wait as long.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// A network of nodes in memory.
+/// An in-memory simulation of a network of database nodes, for tests.
 pub struct Twin {
     network: Mutex<TwinNetwork>,
     /// Wakes the calls that wait for a hung node to answer again, or for a node's process to end.
@@ -65,7 +65,7 @@ struct Simulation {
 }
 
 impl Twin {
-    /// A network without nodes.
+    /// Creates a simulated network that has no fake Kvrocks nodes yet.
     pub fn network() -> Arc<Self> {
         Self::patient(PATIENCE)
     }

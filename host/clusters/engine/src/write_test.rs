@@ -1,4 +1,4 @@
-//! Tries a write that changes nothing.
+//! Tests whether a database node accepts writes, by sending a write that changes nothing.
 
 use crate::keyslot::key_among;
 use crate::kind::EngineKind;

@@ -33,7 +33,7 @@ pub enum ShardsError {
     OtherCluster {
         /// The conflicting cluster.
         other: ClusterRef,
-        /// The error without the other cluster's name.
+        /// A form of this error that does not reveal the name of the conflicting cluster.
         plain: Box<Self>,
         /// A more detailed form of this error, which includes the name of the other cluster involved.
         named: Box<Self>,

@@ -98,7 +98,7 @@ impl ClusterMetrics {
     /// Removes the metrics of a cluster's state, after the cluster was deleted or another member became the leader.
     pub(crate) fn forget(&self, ClusterRef { namespace, cluster }: &ClusterRef) {
         let (namespace, cluster) = (namespace.as_str(), cluster.as_str());
-        // Removing a value that was never set fails, and that is fine.
+        // Ignore errors: removing a metric's label values fails if they were never set, which is harmless.
         for state in ["up", "down"] {
             let _ = self.nodes.remove_label_values(&[namespace, cluster, state]);
         }

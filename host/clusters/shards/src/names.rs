@@ -7,7 +7,7 @@ use portolan_engine::InvalidName;
 use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
-/// The largest length of a name.
+/// The maximum length of a namespace's or a cluster's name.
 const MAX_NAME: usize = 128;
 
 /// The name of a namespace or a cluster: letters, digits, `-`, `_` and `.`, 1 to 128 of them.

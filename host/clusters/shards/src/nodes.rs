@@ -72,7 +72,7 @@ pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
     matches!(seen, Err(NodeError::Unreachable(NoAnswer::TimedOut(_))))
 }
 
-/// Reaches nodes with their stored credentials. Clones share the connections.
+/// The connections to the database nodes, which use each node's stored credentials. Clones share the connections.
 #[derive(Clone)]
 pub(crate) struct Nodes {
     pub(crate) store: ClusterStore,

@@ -1,4 +1,4 @@
-//! The options and settings that an operator can change.
+//! The daemon's options for managing database clusters, and the settings that an operator can change for each cluster.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;

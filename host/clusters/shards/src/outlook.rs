@@ -15,7 +15,7 @@ pub struct ShardOutlook {
     pub obstacle: Option<Obstacle>,
 }
 
-/// A replica that takes over.
+/// The replica that would take over as the master of its shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
     pub node: Node,

@@ -27,7 +27,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Whether nothing is set.
+    /// Whether the node's placement has neither a site nor a priority.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

@@ -103,7 +103,7 @@ impl<'a> ProbedShard<'a> {
         self.nodes().filter(|(node, _)| node.role == Role::Slave)
     }
 
-    /// The stored replicas that answered their probe and report the replica role.
+    /// The shard's replicas, according to the stored topology, that answered their probe and report being replicas.
     pub fn answering(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         let answers = self.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         answers.filter(|(_, probe)| probe.role == Role::Slave)

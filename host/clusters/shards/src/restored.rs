@@ -50,7 +50,8 @@ impl Cluster {
 #[derive(Default)]
 pub(crate) struct FirstSightings {
     versions: BTreeMap<NodeId, u64>,
-    /// The processes that have taken part in the cluster's gossip.
+    /// The nodes that have been seen taking part in the cluster's gossip, each with the id of its process at that time,
+    /// if known.
     gossiping: BTreeMap<NodeId, Option<String>>,
 }
 

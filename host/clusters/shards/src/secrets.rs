@@ -82,7 +82,7 @@ impl NodeSecrets {
             return Ok(None);
         };
         prepare(settings)?;
-        // A plain struct: serde_json cannot fail on it.
+        // Serializing the TLS settings cannot fail, because they are a plain struct.
         let plain = Zeroizing::new(serde_json::to_vec(settings).unwrap_or_default());
         Ok(Some(STANDARD.encode(self.key()?.seal(TLS_CONTEXT, &plain)).into()))
     }

@@ -77,7 +77,7 @@ pub(crate) struct Lookout {
     shards: Vec<ShardSighting>,
     /// When the last probe round began.
     began_ms: Option<u64>,
-    /// For each shard, the master that last accepted writes, and its process.
+    /// For each shard, the master that last accepted writes, and the identifier of that master's server process.
     processes: BTreeMap<u64, (NodeId, Option<String>)>,
 }
 

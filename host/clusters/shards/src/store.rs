@@ -27,7 +27,7 @@ pub(crate) fn no_cluster(ClusterRef { namespace, cluster }: &ClusterRef) -> Shar
     ))
 }
 
-/// Reads and changes documents. Clones share the group.
+/// Reads and changes the stored documents of database clusters. Clones share the same handle to the Raft group.
 #[derive(Clone)]
 pub(crate) struct ClusterStore {
     pub(crate) group: Arc<dyn Group>,

@@ -24,7 +24,7 @@ pub(crate) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// The shards with their probes.
+    /// The cluster's shards, each with the probe results of its nodes.
     pub(crate) fn shards(self) -> impl Iterator<Item = ProbedShard<'a>> {
         self.cluster.probed(self.seen)
     }
@@ -95,7 +95,8 @@ impl<'a> Survey<'a> {
         joining.map(|successor| successor.node.id).collect()
     }
 
-    /// The fit replica with the lowest `rank`. Ties go to the replica that a failover prefers.
+    /// Chooses the replica to replace a shard's master: among those fit for promotion, the one with the lowest `rank`.
+    /// Ties go to the replica that a failover prefers.
     fn successor(
         self,
         shard: ProbedShard<'_>,

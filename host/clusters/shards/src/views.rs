@@ -20,7 +20,7 @@ use crate::nodes::{cannot_copy, unproven};
 use crate::probed::ProbedShard;
 use crate::secrets::NodeSecrets;
 
-/// A cluster.
+/// A database cluster, as API responses show it.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterView {
     /// The name of the cluster.

@@ -1,4 +1,5 @@
-//! The state of adoption on a member, and how it finds and reads the providers of a zone.
+//! The state that a member keeps for adoption (bringing existing DNS records under Portolan's management), and how it
+//! finds and reads the providers of a zone.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub struct Adoption {
     zones: Readings<ReadZone>,
 }
 
-/// How much of DNS the client of a request may access.
+/// Whether the client that sent a request may access only one DNS zone, or the whole DNS configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientRight {
     /// The client may access only the zone that the request names.

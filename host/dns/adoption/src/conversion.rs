@@ -24,7 +24,7 @@ use crate::{Adoption, AdoptionError, ClientRight};
 /// A proposed service for a name, and the changes that it causes at the providers.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceConversion {
-    /// The sites and the service.
+    /// The proposed service and its sites.
     #[serde(flatten)]
     pub proposal: ServiceProposal,
     /// The record changes that the proposed service would cause at the DNS providers, given the current health of the

@@ -1,4 +1,4 @@
-//! The errors of adoption.
+//! The errors of adopting zones and records that already exist at a DNS provider.
 
 use portolan_consensus::documents::LostRace;
 use portolan_steering_store::SteeringError;

@@ -12,7 +12,7 @@ use portolan_steering_store::{
 };
 use portolan_types::Revision;
 
-/// The record sets of one cached provider zone that Portolan owns.
+/// A cache of which record sets Portolan owns in one zone at one provider.
 #[derive(Default)]
 pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
@@ -37,8 +37,8 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // Rebuild the cache if an ownership document was deleted. A deletion shows in the count: fewer documents date
-        // from before the last update than that update counted.
+        // Rebuild the cache if an ownership document was deleted. To detect that, count the documents that were created
+        // before the last update: after a deletion, there are fewer than that update saw.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

@@ -61,7 +61,8 @@ impl<T> CachedReading<T> {
     }
 
     fn will_do(&self, must_be_new: bool) -> bool {
-        // Check that the sender is alive: a read task that panicked leaves neither an outcome nor a sender.
+        // Check that the channel's sender still exists: a read task that panicked has dropped its sender without
+        // sending a result.
         let is_running = self.outcome.borrow().is_none() && self.outcome.has_changed().is_ok();
         let is_new = |it: &Reading<T>| !self.is_claimed && now_ms() < it.at_ms + UNCLAIMED_MS;
         is_running || self.reading().is_some_and(|it| !must_be_new || is_new(&it))

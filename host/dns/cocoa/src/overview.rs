@@ -60,7 +60,7 @@ impl PublicOverview {
     }
 }
 
-/// The public summary, as this member sees it.
+/// Builds the summary of sites and services for the public status page, from this member's copy of the store.
 pub async fn overview(steering: &Steering) -> Result<PublicOverview, SteeringError> {
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     let liveness = liveness(steering, &snapshot);

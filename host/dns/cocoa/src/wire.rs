@@ -133,7 +133,8 @@ pub struct NodeInfo {
     pub work_mode: String,
     /// The secret that other nodes must send to this node.
     pub cocoa_secret: Hidden,
-    /// The node's lines: `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or `None` alone.
+    /// The node's ISP lines: any of `default`, `CT`, `CU`, `CMCC`, `CNEdu` and `OverSea`, or the single entry `None`
+    /// for no line.
     #[serde(rename = "ISPs")]
     pub isps: Option<Vec<String>>,
     /// The node's address families: `IPV4`, `IPV6` or `Both`; empty if never set.

@@ -20,7 +20,8 @@ pub enum Denied {
     /// An ordinary name, not a delegation. The next name in its NSEC record is the immediate successor, so the record
     /// denies no other name.
     Name,
-    /// A delegation. The names below it belong to another zone, so the next name is beyond them (RFC 9824 §3.4).
+    /// The name is a delegation. The names below it belong to another zone, so the NSEC record's next name skips all of
+    /// them (RFC 9824 §3.4).
     Delegation,
 }
 

@@ -38,7 +38,8 @@ pub trait Parents: Send + Sync {
 /// The DS records that the parent's servers have for a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParentDs {
-    /// The records of each server, as text. Servers that agree share one set.
+    /// The DS records that each server of the parent zone has returned, as text. Servers that return the same records
+    /// share one set.
     pub(crate) sets: BTreeSet<BTreeSet<String>>,
     /// The longest TTL of the DS records, in seconds.
     pub(crate) ttl: u32,

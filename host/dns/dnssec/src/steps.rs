@@ -168,7 +168,8 @@ impl ZoneKeys {
     /// is cut off may still send the previous phase's answers, so the wait must not begin without it.
     fn begin_wait(&mut self, now_ms: u64, longest_ttl: u32, silent: Vec<u64>) {
         let ttl = match self.phase {
-            // No resolver keeps a signed record beyond the end of its signature.
+            // Cap the TTL at the signatures' validity, because no resolver caches a signed record after its signature
+            // has expired.
             RetiringKey => longest_ttl.min(VALIDITY).max(self.ds_ttl),
             IntroducingKey => longest_ttl.min(VALIDITY),
             Unsigning => self.ds_ttl,

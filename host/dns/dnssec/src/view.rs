@@ -47,18 +47,18 @@ pub struct SigningView {
     pub troubles: Vec<Message>,
 }
 
-/// A published key.
+/// A DNSSEC key that a zone publishes, as the API shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneKeyView {
     /// The key tag: the number that the key's DS record begins with.
     pub tag: u16,
     /// What the key is used for.
     pub role: KeyRole,
-    /// Milliseconds since 1970.
+    /// When the DNSSEC key was created, in milliseconds since 1970.
     pub created_ms: u64,
 }
 
-/// What a published key is used for.
+/// The role of a published DNSSEC key: in use, about to be used, or replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyRole {

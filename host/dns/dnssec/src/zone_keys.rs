@@ -42,7 +42,7 @@ pub struct ZoneKeys {
     /// The parent's DS records at the last successful query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent: Option<ParentDs>,
-    /// Why the last query of the parent failed.
+    /// Why the last query for the zone's DS records at the parent zone failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent_error: Option<Message>,
     /// The longest TTL that a DS of the zone has had, in seconds. It is stored because it cannot be queried once the

@@ -33,7 +33,7 @@ impl Scheme {
     }
 }
 
-/// The result of one request for a front page.
+/// The result of requesting a web server's front page once.
 #[derive(Debug, Clone)]
 pub struct Visit {
     /// The server's certificate; `None` if there was no TLS handshake.

@@ -42,7 +42,8 @@ pub struct Composed {
 /// The weight of the largest share, when fractional weights are scaled to whole numbers.
 const LARGEST_SHARE: f64 = 100.0;
 
-/// Joins the operator's records with those of the zone's services.
+/// Combines the record sets that the operator has defined with those of the zone's services, giving the zone's desired
+/// records.
 pub fn compose(
     records: Vec<Desired>,
     services: &[Served],
@@ -176,8 +177,9 @@ impl Composition<'_> {
         known.map_or_else(Vec::new, |known| owner.holds(known))
     }
 
-    /// The weight of each address, by site. A site's weight is divided among its addresses, so its share does not
-    /// depend on how many it has. Empty if no site has a weight: then answers contain all sites.
+    /// For each site, the weight that each of its addresses gets in the DNS record. A site's weight is divided among
+    /// its addresses, so its share of traffic does not depend on how many it has. Empty if no site has a weight: then
+    /// answers contain all sites.
     fn shares(&self, service: &Service, owner: &Owner, family: Family) -> BTreeMap<SiteCode, u32> {
         let weight = |code: &SiteCode| match owner.policy_weights() {
             Some(weights) => weights.get(code).copied(),
@@ -362,7 +364,7 @@ mod tests {
         let spread = || served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
         let none = compose(vec![], &[spread()], &addresses(), &BTreeMap::new(), &caps(true, true));
         assert_eq!(shown(&none), ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]);
-        // Three addresses of a site share its weight.
+        // If a site has three addresses, its weight is divided among them.
         let mut addresses = addresses();
         let sh = (SiteCode::parse("sh").unwrap(), Family::Ipv4);
         let more = ["203.0.113.4", "203.0.113.5"].map(|it| it.parse::<IpAddr>().unwrap());

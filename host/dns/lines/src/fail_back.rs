@@ -21,7 +21,7 @@ const MAX_LENGTH: usize = 64;
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
 pub enum FailBack {
-    /// The line returns as soon as the site has been up for long enough.
+    /// The ISP line moves back to the recovered site as soon as that site has been up for long enough.
     #[default]
     Automatic,
     /// The line returns only when an operator triggers the fail-back.

@@ -1,4 +1,5 @@
-//! The figures that operators and their scripts report for a service's policy: the demand of lines, the load of sites.
+//! The numbers that operators and their scripts report to a service's steering policy: the demand on each ISP line, and
+//! the load of each site.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -60,7 +61,7 @@ impl fmt::Display for Amount {
     }
 }
 
-/// One reported demand or load.
+/// One number reported to a steering policy: the demand on an ISP line, or the load of a site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Figure {
     /// The amount, in a unit that the operator chooses.

@@ -73,7 +73,8 @@ pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -
     (!lines.is_empty()).then(|| message!("line-masters-out-service-not-serve", "the masters of {cluster} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides"))
 }
 
-/// The sites that host the masters of a followed cluster. Site codes are in lower case.
+/// The sites that host the masters of a database cluster whose location a DNS service follows. Site codes are in lower
+/// case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterSites {
     /// The sites that host the largest number of the cluster's master nodes. There are several in case of a tie.
@@ -104,7 +105,8 @@ impl MasterSites {
         self.sites.iter().any(|it| it.eq_ignore_ascii_case(code.as_str()))
     }
 
-    /// Whether all sites that serve a line are among those with the most masters of the cluster.
+    /// Whether every site in `owner`, which serves an ISP line, is among the sites that host the most masters of the
+    /// cluster.
     pub fn serve(&self, owner: &Owner) -> bool {
         owner.sites.iter().all(|code| self.has(code))
     }

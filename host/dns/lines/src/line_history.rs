@@ -21,7 +21,7 @@ pub enum Reachability {
     Partial,
     /// The site's own check fails, or all checks of its services fail.
     Down,
-    /// There is no verdict yet.
+    /// The site's health checks have not produced a verdict yet.
     Unknown,
 }
 
@@ -33,7 +33,7 @@ pub struct LineOutage {
     /// When the outage ended. Missing while it lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
-    /// Whether only some addresses or services failed.
+    /// Whether the outage affected only some of the site's addresses or services.
     pub partial: bool,
 }
 

@@ -248,7 +248,7 @@ impl Site {
         self.host.is_some() || matches!(self.addresses.get(&family), Some(Addresses::Detected(_)))
     }
 
-    /// The families whose addresses are detected, and the methods.
+    /// The address families in which the site's addresses are detected automatically, each with its detection methods.
     pub fn detections(&self) -> impl Iterator<Item = (Family, &[Detection])> {
         let families = self.addresses.iter();
         families.filter_map(|(family, addresses)| match addresses {

@@ -111,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// The health of the site, of IPv4 and of IPv6, if its three addresses have this health.
+    /// Given the health of a test site's three addresses, returns the resulting health of the whole site, of its IPv4
+    /// addresses, and of its IPv6 address.
     fn judged(min_healthy: usize, healths: [Health; 3]) -> [Health; 3] {
         let all = ["192.0.2.1", "192.0.2.2", "2001:db8::1"];
         let site: Site = serde_json::from_value(json!({

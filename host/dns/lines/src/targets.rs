@@ -14,9 +14,10 @@ use crate::host::asking_for;
 use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 
-/// The length of a target's ID in bytes: long enough that no two targets of a group collide.
+/// The length in bytes of a health check target's ID: long enough that no two targets in a Raft group get the same ID.
 const ID_BYTES: usize = 12;
-/// The time that the leader needs to collect the votes and store a verdict.
+/// The time that the leader needs to collect the members' votes on a health check target and store whether it is up, in
+/// milliseconds.
 const VOTING_MS: u64 = 2_000;
 /// The longest time that line assignment waits for a new target's first health check result. It is capped because a new
 /// service's name does not resolve during the wait.
@@ -37,7 +38,7 @@ pub enum Target {
     Member(MemberId),
 }
 
-/// The ID of a target, in the store and between members.
+/// The ID of a health check target, as used in the store and in messages between members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TargetId(pub String);
@@ -86,7 +87,7 @@ pub fn addresses<'a>(site: &Site, family: Family, known: &'a SiteAddresses) -> &
     known.map_or(&[], Vec::as_slice)
 }
 
-/// The targets that decide whether a site is up.
+/// The health check targets whose results decide whether a site is up.
 pub fn of_site(site: &Site, known: &SiteAddresses) -> Vec<Target> {
     if let Some(only) = of_site_at(site, None) {
         return vec![only];
@@ -111,7 +112,8 @@ pub fn of_site_at(site: &Site, address: Option<IpAddr>) -> Option<Target> {
     Some(Target::Server { address, check })
 }
 
-/// The target that decides whether a service is up at an address of a site. None if the service has no check.
+/// The health check target that decides whether a service is up at one address of a site. `None` if the service has no
+/// check.
 pub fn of_service_at(service: &Service, site: &Site, address: IpAddr) -> Option<Target> {
     let check = service.check_at(&site.code)?;
     let check = Box::new(match site.host {
@@ -122,7 +124,7 @@ pub fn of_service_at(service: &Service, site: &Site, address: IpAddr) -> Option<
     Some(Target::Server { address, check })
 }
 
-/// All targets, each with the sites and services that it is checked for.
+/// All health check targets, each with the sites and services that it is checked for.
 pub fn all<'a>(
     sites: &[&Site],
     services: impl Iterator<Item = &'a Service>,

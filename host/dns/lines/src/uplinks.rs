@@ -19,7 +19,8 @@ pub fn pushed_families(site: &Site) -> BTreeMap<Family, &ByPush> {
     each.filter_map(|(family, methods)| Some((family, Detection::pushed(methods)?))).collect()
 }
 
-/// The families whose addresses the site's member detects, and the methods.
+/// The address families (IPv4, IPv6) in which the site's member detects the site's addresses itself, each with its
+/// detection methods.
 pub fn detected_by_member(site: &Site) -> impl Iterator<Item = (Family, &[Detection])> {
     site.detections().filter(|(_, methods)| Detection::pushed(methods).is_none())
 }
@@ -31,7 +32,7 @@ pub fn is_uplink(site: &Site, sites: &[&Site]) -> bool {
     methods.any(|it| it.via().is_some()) || siblings(site, sites).next().is_some()
 }
 
-/// The other sites of a site's member.
+/// The other sites that are assigned to the same Raft member as `site`.
 fn siblings<'a>(site: &Site, sites: &[&'a Site]) -> impl Iterator<Item = &'a Site> {
     let is_sibling =
         |it: &&Site| it.code != site.code && it.member.is_some() && it.member == site.member;

@@ -218,7 +218,7 @@ pub enum AttributeType {
     Array,
 }
 
-/// The attributes that a provider has, by name.
+/// The schemas of the record attributes that a DNS provider supports, by attribute name.
 pub type AttributeSchemas = BTreeMap<String, AttributeSchema>;
 
 impl AttributeSchema {

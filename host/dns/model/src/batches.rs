@@ -1,5 +1,5 @@
-//! Groups the planned record changes of a zone: which go into one provider call, and which must wait when another
-//! cannot be made. Pure.
+//! Groups the planned record changes of a zone. It decides which changes go into one provider call, and which must wait
+//! when another change cannot be made. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

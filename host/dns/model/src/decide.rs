@@ -560,8 +560,8 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
         let mut beside = at_name(&creates, &key.name).map(|(key, ())| key);
         beside.find(|it| it.displaces(key)).cloned()
     };
-    // If the provider requires a record set on the line `default`, and that set is deleted to make room for its
-    // replacement, delete the other lines' sets just before it.
+    // Some providers accept record sets on other ISP lines only while the name has a set on the line `default`. If that
+    // set is deleted to make room for its replacement, delete the other lines' sets just before it.
     let with_default = |key: &RecordKey| {
         let default = RecordKey { line: LineCode::default_line(), ..key.clone() };
         needs_default_line.then(|| replacement(&default)).flatten()

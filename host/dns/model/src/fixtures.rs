@@ -22,7 +22,7 @@ pub fn key(text: &str) -> RecordKey {
     }
 }
 
-/// Data with these contents, all of them enabled and without weights.
+/// Record data with this TTL and these values, all of them enabled and without weights.
 pub fn data(ttl: u32, contents: &[&str]) -> RecordData {
     let value = |content: &&str| RecordValue::plain((*content).to_owned());
     RecordData { ttl, values: contents.iter().map(value).collect() }

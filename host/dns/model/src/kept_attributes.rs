@@ -13,7 +13,7 @@ use crate::{
 /// How many deleted records of a name are remembered.
 const MAX_GONE: usize = 200;
 
-/// The attributes of the records that a name has or had, the most recently seen last.
+/// The provider attributes of a domain name's current and former records. The most recently seen record comes last.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptAttributes(Vec<KeptRecord>);
 
@@ -150,7 +150,7 @@ impl KeptAttributes {
 }
 
 /// Repeats on `attributes` an edit that was made to another record, whose attributes went from `before` to `after`. An
-/// attribute is changed only if its value equals that in `before`.
+/// attribute is changed only if its current value equals that in `before`.
 fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
     for name in before.0.keys().chain(after.0.keys()) {
         if attributes.0.get(name) == before.0.get(name) {

@@ -1,4 +1,5 @@
-//! The basic types of DNS, parsed at the edge and trusted inside: zones, names, types, lines, TTLs.
+//! The basic DNS types: zones, domain names, record types, ISP lines and TTLs. Their values are validated when they are
+//! parsed, so other code can rely on them.
 //!
 //! Every name is absolute, in lower case and A-label form, without the trailing dot, as in the plugin interface. DNS
 //! allows any octet in a label. An octet that a host name cannot have, including a dot, is written as `\DDD`, so a name

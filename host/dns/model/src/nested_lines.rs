@@ -57,8 +57,8 @@ impl LineCode {
         provinces.chain(continents).chain(countries)
     }
 
-    /// Whether this is the line of a province, a continent, a country or a part of a country. Unlike the lines of
-    /// [`LineCode::is_known`], a provider has these only if it lists them.
+    /// Whether this is the line of a province, a continent, a country or a part of a country. Unlike the common ISP
+    /// lines of [`LineCode::is_known`], these count as supported only if a DNS provider lists them explicitly.
     pub fn is_nested(&self) -> bool {
         !self.is_known() && (self.as_str() == MAINLAND || self.enclosing().is_some())
     }

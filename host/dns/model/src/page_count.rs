@@ -11,7 +11,8 @@ pub(crate) struct PageCount {
 }
 
 impl PageCount {
-    /// Counts a page. The error says what is wrong with the list.
+    /// Counts the entries of one page of a provider's list. Fails with the reason if the pages are inconsistent, such
+    /// as when the reported total changes.
     pub(crate) fn add(
         &mut self,
         entries: usize,

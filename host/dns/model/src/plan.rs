@@ -96,7 +96,8 @@ impl Desired {
 /// The ownership record of a record set that Portolan wrote, or is about to write.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owned {
-    /// The data that was last written; none until a create is known to have arrived.
+    /// The data that was last written to the record set. `None` until its creation is known to have reached the
+    /// provider.
     pub last: Option<RecordData>,
     /// The record values (such as IP addresses) involved in a write or delete whose outcome is not confirmed yet. They
     /// may or may not exist at the provider.
@@ -218,7 +219,8 @@ impl Action {
         Change { key: self.key.clone(), before: self.before.clone(), after: self.after.clone() }
     }
 
-    /// Whether the action only waits until the provider shows the last change.
+    /// Whether this planned record change is only postponed because the previous write may not be visible at the
+    /// provider yet.
     pub fn is_waiting(&self) -> bool {
         self.reason == Self::waiting()
     }

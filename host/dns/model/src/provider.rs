@@ -62,7 +62,7 @@ pub struct Features {
     pub atomic_cname: bool,
 }
 
-/// A provider's description of itself.
+/// The features, record types and limits that a DNS provider reports for itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Caps {
     /// The optional features that the provider supports.

@@ -12,14 +12,14 @@ const REMOTE: usize = 256 << 20;
 /// The memory limit for a read of a zone in the group's own store, in bytes. The store has limits of its own.
 const LOCAL: usize = 2 << 30;
 
-/// The bytes that a read has taken, and may take.
+/// Tracks how many bytes a listing from a DNS provider has used so far, and the most that it may use.
 pub(crate) struct ReadBudget {
     limit: usize,
     spent: usize,
 }
 
 impl ReadBudget {
-    /// The budget for a list from an external provider.
+    /// The memory limit for reading a listing from an external DNS provider.
     pub(crate) fn remote() -> Self {
         Self { limit: REMOTE, spent: 0 }
     }

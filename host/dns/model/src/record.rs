@@ -178,7 +178,7 @@ pub struct RecordSet {
     pub details: Option<Box<Details>>,
 }
 
-/// The attributes of a set's records, and the facts about how the provider serves them.
+/// The provider-specific attributes of a record set's records, and what the provider reports about how it serves them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
     /// The attributes of each record: all of them in a set that was read, and those to write in a desired set.
@@ -198,7 +198,8 @@ impl Details {
 /// it is read-only.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// Whether clients get addresses of the provider, which forwards their connections.
+    /// Whether the record set is proxied: clients get the DNS provider's own addresses, and the provider forwards their
+    /// connections.
     pub is_proxied: bool,
     /// How many seconds resolvers cache the answer, if that differs from the set's TTL.
     pub resolver_ttl: Option<u32>,
@@ -241,7 +242,7 @@ impl RecordSet {
             .all(|it| desired.attributes(&it.content).are_met_by(self.attributes(&it.content)))
     }
 
-    /// How the provider serves the set.
+    /// Details of how the DNS provider serves the record set, such as whether it is proxied or restricted.
     pub fn facts(&self) -> &Facts {
         static NONE: Facts = Facts { is_proxied: false, resolver_ttl: None, restriction: None };
         self.details.as_ref().map_or(&NONE, |it| &it.facts)

@@ -155,7 +155,7 @@ impl Twin {
         self.state.lock().sets.remove(key);
     }
 
-    /// The set that exists with this key.
+    /// The stored record set with this key, if there is one.
     pub fn get(&self, key: &RecordKey) -> Option<RecordSet> {
         self.state.lock().sets.get(key).cloned()
     }
@@ -196,7 +196,7 @@ impl Twin {
         self.state.lock().repeated.clone()
     }
 
-    /// How often a change of a set from [`Twin::refuse_set`] was tried.
+    /// How many attempts were made to change a record set that [`Twin::refuse_set`] has marked as refused.
     pub fn refused(&self) -> usize {
         self.state.lock().refused
     }
@@ -211,7 +211,7 @@ impl Twin {
         self.state.lock().apply_faults.push_back(fault);
     }
 
-    /// Lets `pages` pages be read, then the next one fail.
+    /// Lets the next `pages` page reads succeed, and makes the read after them fail with `fault`.
     pub fn fail_read_after(&self, pages: usize, fault: ReadFault) {
         let mut state = self.state.lock();
         state.read_faults.extend(std::iter::repeat_n(None, pages));

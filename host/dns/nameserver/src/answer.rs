@@ -34,7 +34,7 @@ pub(crate) enum Kind {
     Error,
 }
 
-/// An answer, without the message around it.
+/// The response code and the records that answer a DNS query, before they are put into a DNS message.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Answer {
     pub(crate) rcode: ResponseCode,
@@ -70,7 +70,7 @@ impl Answer {
     }
 }
 
-/// Answers a question.
+/// Answers a DNS question from the zones in `catalog`, or refuses it if none of them covers the name.
 pub(crate) fn answer(catalog: &Catalog, question: &Question<'_>) -> Answer {
     let name = LowerName::new(question.name);
     let Some((zone, apex)) = catalog.authority(&name, question.rtype) else {

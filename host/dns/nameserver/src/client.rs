@@ -11,7 +11,7 @@ use ipnet::IpNet;
 pub(crate) struct Client {
     /// The client's address, as far as the query tells it.
     pub(crate) address: IpAddr,
-    /// Where the query came from.
+    /// The source address of the DNS query, which is usually that of a resolver.
     pub(crate) resolver: IpAddr,
     /// The client subnet option of the query, to be returned in the response.
     subnet: Option<ClientSubnet>,
@@ -38,7 +38,7 @@ impl Client {
         Some(Self { address, resolver: source, subnet: Some(*subnet) })
     }
 
-    /// The option for the response, which says for which network the answer is valid. None if the
+    /// The EDNS Client Subnet option for the response, which says for which network the answer is valid. None if the
     /// query had no such option. `scope` is 0 if the answer is valid for everyone.
     pub(crate) fn echo(&self, scope: u8) -> Option<EdnsOption> {
         let mut subnet = self.subnet?;

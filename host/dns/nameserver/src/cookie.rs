@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use portolan_consensus::ClusterKey;
 use siphasher::sip::SipHasher24;
 
-/// The code of the EDNS option.
+/// The EDNS option code of a DNS cookie.
 pub(crate) const COOKIE: u16 = 10;
-/// The version of a server's cookie, and its reserved octets.
+/// The first four bytes of a DNS server cookie: its version, and three reserved bytes.
 const VERSION: [u8; 4] = [1, 0, 0, 0];
 /// A cookie is valid for an hour, and may come from a member whose clock is five minutes ahead (RFC 9018 §4.3).
 const VALID_AGES: std::ops::RangeInclusive<i32> = -300..=3_600;
@@ -38,7 +38,7 @@ impl<'a> CookieOption<'a> {
 /// The result of checking a query's DNS cookie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cookie {
-    /// The data of the option in the response.
+    /// The data of the EDNS cookie option in the response: the client cookie followed by the server cookie.
     pub(crate) data: [u8; 24],
     /// Whether the query has returned a valid cookie that a member of this Raft group issued.
     pub(crate) is_valid: bool,
@@ -50,8 +50,8 @@ pub(crate) struct Cookie {
 pub(crate) struct Cookies(Vec<[u8; 16]>);
 
 impl Cookies {
-    /// Derives the secrets from the cluster key. All members get the same ones, so a client may ask any member, also
-    /// behind one anycast address.
+    /// Derives the secrets for DNS cookies from the cluster key. All members get the same secrets, so any member
+    /// accepts a client's cookie, even if the members share one anycast address.
     pub(crate) fn derive(cluster: &ClusterKey) -> Self {
         let secret = |id| {
             let derived = cluster.only(&[id])?.sign("nameserver/cookies", &[]);

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::Serial;
 
-/// The prefix of all keys of the server, for watching them.
+/// The common prefix of all store keys of the embedded DNS server, used to watch them for changes.
 pub(crate) const ALL: &str = "local-";
 /// The prefix of all zones.
 pub(crate) const ZONES: &str = "local-zone/";
@@ -91,7 +91,7 @@ pub(crate) fn sets_of(zone: &ZoneName) -> String {
     format!("{SETS}{}/", to_key_part(zone.as_str()))
 }
 
-/// The prefix of the record sets at a name.
+/// The store key prefix of the record sets at a domain name.
 pub(crate) fn sets_at(zone: &ZoneName, name: &DomainName) -> String {
     let [zone, name] = [zone.as_str(), name.as_str()].map(to_key_part);
     [SETS, &zone, "/", &name, "/"].concat()

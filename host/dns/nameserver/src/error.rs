@@ -1,4 +1,4 @@
-//! Why the server does not start.
+//! The errors that keep the embedded DNS server from starting.
 
 use std::net::SocketAddr;
 

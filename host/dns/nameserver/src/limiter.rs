@@ -16,7 +16,8 @@ use ipnet::IpNet;
 use crate::answer::Kind;
 use crate::options::RateOptions;
 
-/// The number of buckets: far more than the networks that a flood can forge in one second.
+/// The number of rate limit buckets. It is far larger than the number of source networks that a flood of spoofed
+/// queries can use in one second.
 const BUCKETS: usize = 1 << 16;
 const SECOND_US: u64 = 1_000_000;
 
@@ -32,7 +33,8 @@ pub(crate) enum Verdict {
 /// Limits the rate of answers.
 pub(crate) struct Limiter {
     options: RateOptions,
-    /// When the next answer of each bucket would be due at an even rate. Microseconds.
+    /// For each rate limit bucket, the time in microseconds at which its next answer would be due if answers were
+    /// evenly spaced at the allowed rate.
     due: Box<[AtomicU64]>,
     limited: AtomicU32,
     seed: RandomState,

@@ -54,7 +54,7 @@ impl From<SocketAddr> for Listen {
     }
 }
 
-/// The sockets of all addresses, in order.
+/// The DNS server's UDP and TCP sockets, in the order of its listen addresses.
 #[derive(Default)]
 pub(crate) struct Sockets {
     /// The bound addresses. Never empty once the sockets are bound.

@@ -369,8 +369,8 @@ impl DnsProvider for Local {
             match until_settled(|| self.apply_once(zone, some)).await {
                 Ok(some) => outcomes.extend(some),
                 Err(failed) => {
-                    // The earlier parts of the changes stay applied. Only this part has failed, or has an unknown
-                    // outcome.
+                    // The changes are applied in batches. Earlier batches stay applied, so only this batch has failed
+                    // or has an unknown outcome.
                     let error = ProviderError::from(failed);
                     outcomes.extend(some.iter().map(|_| Err(error.clone())));
                 }

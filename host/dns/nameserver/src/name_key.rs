@@ -1,4 +1,4 @@
-//! Names as keys of an ordered map.
+//! Encodes domain names as keys of an ordered map.
 
 use std::ops::Deref;
 
@@ -25,7 +25,7 @@ impl Deref for NameKey {
 }
 
 impl NameKey {
-    /// The key of an entry in the zone's map of names.
+    /// Returns the key of a row in the table that holds a zone's domain names.
     pub(crate) fn of_row(row: &Row<'_>) -> Self {
         Self(row.key().into())
     }

@@ -192,7 +192,8 @@ impl View<'_> {
         self.pick(0).is_some()
     }
 
-    /// The value that `dice` picks; none if the values have no weights or all weights are 0.
+    /// Picks one of the record set's values by weight, using the random number `dice`. `None` if the values have no
+    /// weights or all weights are 0.
     fn pick(&self, dice: u64) -> Option<&ServedValue<'_>> {
         let weight = |value: &ServedValue<'_>| u64::from(value.weight.unwrap_or(0));
         let total: u64 = self.values.iter().map(weight).sum();

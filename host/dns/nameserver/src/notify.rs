@@ -32,7 +32,8 @@ const ATTEMPTS: u32 = 4;
 const AGAIN: Duration = Duration::from_secs(60);
 /// The most zones about which one secondary is notified at the same time.
 const AT_ONCE: usize = 16;
-/// The longest response that is read. Its signature may take it beyond 512 bytes.
+/// The maximum size in bytes of a secondary's response to a NOTIFY. A TSIG signature can make the response longer than
+/// 512 bytes.
 const LONGEST: usize = 1_232;
 
 /// Why a secondary has not acknowledged a notification.
@@ -47,7 +48,7 @@ enum Unacknowledged {
     Signature(#[from] Fault),
 }
 
-/// A serial to announce.
+/// A zone's SOA serial, to be announced to its secondary servers with a NOTIFY message.
 struct SerialNotice {
     zone: LowerName,
     serial: Serial,

@@ -27,7 +27,8 @@ pub struct LocalProviders {
 }
 
 impl LocalProviders {
-    /// Handles `local`, and passes all other plugins to `next`.
+    /// Creates a provider source that handles the plugin name `local` (the embedded DNS server) itself, and passes all
+    /// other plugin names to `next`.
     pub fn new(member: Member, next: Arc<dyn Providers>) -> Self {
         Self { member, next, files: FileLines::default() }
     }

@@ -1,4 +1,5 @@
-//! From a packet to a response: the message around the answer (RFC 1035, RFC 6891, RFC 7871, RFC 7873).
+//! Turns a query packet into a response: parses the query, and builds the DNS message around the answer's records (RFC
+//! 1035, RFC 6891, RFC 7871, RFC 7873).
 
 use std::net::IpAddr;
 
@@ -68,7 +69,7 @@ pub(crate) struct Reply {
     longest: u16,
     /// The DNSSEC signer that still has to sign this response. `None` if no signing is pending.
     unsigned: Option<Unsigned>,
-    /// Whether a cookie proves the client's address.
+    /// Whether the query has a valid DNS server cookie, which proves that the client's address is not spoofed.
     pub(crate) is_proven: bool,
     pub(crate) kind: Kind,
     /// The name under which rate limiting counts this answer: the requested name, or else the wildcard, delegation or
@@ -83,10 +84,10 @@ pub(crate) struct Reply {
 /// A requested zone transfer.
 #[derive(Debug)]
 pub(crate) struct Transfer {
-    /// The response to the request, without records.
+    /// The response to the zone transfer request, before any records are added.
     pub(crate) reply: Reply,
     pub(crate) zone: LowerName,
-    /// The client's serial (IXFR).
+    /// The SOA serial of the zone version that the client already has, from an incremental transfer request (IXFR).
     pub(crate) have: Option<Serial>,
 }
 
@@ -110,7 +111,7 @@ impl Reply {
         self.message.metadata.response_code
     }
 
-    /// The bytes to send, with signatures if they are due; truncated if the response is too long.
+    /// Encodes the response, with DNSSEC signatures if it needs them. A response that is too long is truncated.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let signed = self.signed();
         self.try_encode(signed.as_ref().unwrap_or(&self.message))
@@ -126,7 +127,7 @@ impl Reply {
         self
     }
 
-    /// The message with its signatures; none if it needs none.
+    /// The DNS response with its DNSSEC signatures added; `None` if it does not need to be signed.
     fn signed(&self) -> Option<Message> {
         let (unsigned, mut message) = (self.unsigned.as_ref()?, self.message.clone());
         if unsigned.sign(&mut message).is_none() {
@@ -251,7 +252,7 @@ fn without_family(packet: &[u8]) -> Option<Vec<u8>> {
     Some(known)
 }
 
-/// The parts of a header that decide whether the rest is parsed.
+/// The fields of a DNS message's header that decide whether the rest of the message is parsed.
 struct Head {
     id: u16,
     op_code: OpCode,
@@ -261,7 +262,8 @@ struct Head {
 }
 
 impl Head {
-    /// None if there must be no response: the packet is too short, or is itself a response.
+    /// Parses the header of a DNS query. `None` if the packet must get no response, because it is too short or is
+    /// itself a response.
     fn read(packet: &[u8]) -> Option<Self> {
         let header: &[u8; HEADER] = packet.first_chunk()?;
         let word = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);

@@ -14,7 +14,7 @@ impl Serial {
     /// The first serial of a zone that is created at `seconds` since 1970. If a zone is deleted and
     /// created again, the clock gives it a later serial than secondaries remember.
     pub(crate) fn starting_at(seconds: u64) -> Self {
-        // Keep the low 32 bits: serials wrap around, and the clock does so in 2106.
+        // Keep the low 32 bits: SOA serials wrap around, and the seconds since 1970 overflow 32 bits in 2106.
         Self((seconds & u64::from(u32::MAX)) as u32)
     }
 

@@ -67,7 +67,7 @@ impl Keyed {
     }
 }
 
-/// The reply, truncated if it leaves no room for its signature.
+/// Encodes a reply, truncated if it would exceed `longest` bytes once its TSIG signature is added.
 fn with_room(reply: &Reply, signer: &AnswerSigner<'_>, longest: u16) -> Vec<u8> {
     let whole = reply.encode();
     match whole.len() + signer.overhead() <= longest.into() {

@@ -86,7 +86,8 @@ impl<'a> Usual<'a> {
         self.opt.as_ref()?.cookie
     }
 
-    /// The client's address, as far as the query tells it.
+    /// The client's address: that of the query's EDNS client subnet option if it has one, and otherwise the packet's
+    /// `source`.
     pub(crate) fn client(&self, source: IpAddr) -> IpAddr {
         let subnet = self.opt.as_ref().and_then(|opt| opt.subnet);
         subnet.map_or(source.to_canonical(), |(_, network)| network.addr())

@@ -97,8 +97,8 @@ impl Apex {
         })
     }
 
-    /// Applies the record sets at the zone's own name to the apex. NS records there replace the name servers of the
-    /// settings.
+    /// Updates the zone's apex data from the record sets at the zone's own name. NS records there replace the name
+    /// servers from the provider's settings.
     fn with(mut self, node: &Node) -> Self {
         self.is_redirected = node.has(RecordType::DNAME);
         let own = node.get(&LineCode::default_line(), RecordType::NS);

@@ -122,8 +122,8 @@ fn words(row: &str) -> Vec<&str> {
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>()
     });
     let mut words = fields.next().unwrap_or_default();
-    // Text after a semicolon is a comment only if it is not data, because spreadsheets use semicolons to separate
-    // fields.
+    // A semicolon starts a comment, but spreadsheets also separate fields with it. So treat the text after it as a
+    // further field if it consists of networks or a known line code.
     let is_common = |word| line_code(word).is_ok_and(|it| it.is_known());
     let (mut has_code, mut looked_at) = (false, 0);
     for field in fields {

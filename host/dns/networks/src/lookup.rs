@@ -19,8 +19,8 @@ pub struct LineLookup {
     /// The lines whose records the client gets if a name has none on the client's own line, in the order in which they
     /// are tried.
     pub fallback: Vec<LineCode>,
-    /// Whether the address is private and on no line. If it is sent as a client subnet, the query gets the line of its
-    /// resolver.
+    /// Whether the address is private and belongs to no ISP line. A query with such an address as its client subnet is
+    /// answered for the ISP line of the resolver that sent it.
     pub follows_resolver: bool,
     /// All networks that contain the address. The first one decides the line.
     pub matches: Vec<LineMatch>,

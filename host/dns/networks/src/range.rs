@@ -66,7 +66,7 @@ pub(crate) fn address(family: Family, number: u128) -> IpAddr {
     }
 }
 
-/// The last address of a family.
+/// The highest IP address of an address family, as an integer.
 pub(crate) fn highest(family: Family) -> u128 {
     match family {
         Family::Ipv4 => u32::MAX.into(),

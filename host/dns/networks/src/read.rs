@@ -16,7 +16,7 @@ use crate::networks::Networks;
 use crate::packed::{PackedNetworks, SIGNATURE};
 use crate::{delegated, ip2region, mmdb};
 
-/// The size limit of a file, in bytes, both before and after it is unpacked.
+/// The size limit of a file of IP networks, in bytes, both before and after it is unpacked.
 pub const MAX_FILE_BYTES: usize = 256 << 20;
 /// How many rows at the start of a text are examined to detect its format.
 const FIRST_ROWS: usize = 20;

@@ -16,7 +16,7 @@ use crate::{SteeringError, SteeringStore, keys};
 /// How many providers may serve a zone: two, and a third while one of them is being replaced.
 pub const MAX_COPIES: u8 = 3;
 
-/// A zone at one of its providers.
+/// Identifies one hosted copy of a DNS zone. A zone has one copy for each provider that serves it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ZoneCopy {
     pub zone: ZoneName,
@@ -26,7 +26,8 @@ pub struct ZoneCopy {
 }
 
 impl ZoneCopy {
-    /// The zone's copy number 0, which is the only copy unless the zone has ever had two providers at once.
+    /// Each provider that serves a zone holds a numbered copy of it. Returns copy 0, which is the only one unless the
+    /// zone has ever had two providers at once.
     pub fn first(zone: &ZoneName) -> Self {
         let zone = zone.clone();
         Self { zone, slot: 0 }
@@ -114,7 +115,7 @@ impl Serves {
     }
 }
 
-/// A zone at one provider, which the leader keeps in sync.
+/// A DNS zone as hosted at one of its providers. The leader keeps the records there in sync with the desired state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveCopy {
     pub copy: ZoneCopy,

@@ -40,7 +40,7 @@ pub struct SetChange {
 /// document revision.
 pub fn set_tag(set: Option<&Desired>) -> Revision {
     set.map_or(Revision::ZERO, |set| {
-        // Plain data, so serde_json cannot fail on it.
+        // Serializing a record set to JSON cannot fail, because it contains only plain data.
         let text = serde_json::to_vec(set).unwrap_or_default();
         Revision(xxh3_64(&text).max(1))
     })

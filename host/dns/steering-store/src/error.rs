@@ -51,7 +51,7 @@ pub enum SteeringError {
     #[message("dns-provider")]
     Provider {
         binding: BindingName,
-        /// The name of the call.
+        /// The name of the call to the DNS provider that failed.
         call: &'static str,
         /// What the provider reported.
         error: ProviderError,
@@ -129,7 +129,7 @@ impl SteeringError {
         }
     }
 
-    /// The message without the path.
+    /// The error's message, without the path of the invalid field that a validation error otherwise includes.
     pub fn message(&self) -> Message {
         match self {
             Self::Invalid { message, .. } => message.clone(),

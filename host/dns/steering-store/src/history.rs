@@ -119,7 +119,7 @@ impl History {
     }
 }
 
-/// A change and its zone.
+/// An entry of the record change history, with the DNS zone that it belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneChange {
     /// The zone.

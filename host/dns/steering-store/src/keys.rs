@@ -84,9 +84,9 @@ prefixes! {
     RESTORED = "restored/", restored(ZoneName);
 }
 
-/// The prefix of sites.
+/// The key prefix of the site documents in the store.
 pub const SITES: &str = "site/";
-/// The prefix of `DetectedAddresses`.
+/// The key prefix of the `DetectedAddresses` documents.
 pub const DETECTED_ADDRESSES: &str = "presence/";
 /// The key prefix of the `LineHistory` documents, each with one site's past health on one ISP line.
 pub const LINE_HISTORIES: &str = "line-history/";

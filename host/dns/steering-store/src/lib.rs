@@ -81,7 +81,7 @@ impl std::ops::Deref for SteeringStore {
 }
 
 impl SteeringStore {
-    /// Steering's documents on this member.
+    /// Creates the handle through which DNS steering reads and writes its documents in this member's store.
     pub fn new(member: Member) -> Self {
         let documents = Documents::new(member.clone(), Space::Steering);
         Self { member, documents, snapshots: SnapshotFeed::default() }
@@ -258,7 +258,7 @@ impl SteeringStore {
                 let prefix = keys::names_in(P::PREFIX, zone);
                 let stored = self.list::<P>(&prefix, consistency).await?;
                 for (name, stored) in stored {
-                    // A key without a valid name is never written.
+                    // Skip a store key that does not contain a valid domain name. Portolan never writes such a key.
                     if let Some(name) = keys::parse_name(&name) {
                         documents.insert(name, stored?);
                     }

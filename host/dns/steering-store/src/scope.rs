@@ -9,7 +9,7 @@ use portolan_dns::{DomainName, RecordKey, at_name};
 pub enum Scope {
     /// The whole zone.
     Zone,
-    /// All record sets at these names.
+    /// The scope covers all record sets at these domain names, rather than the whole zone.
     Names(BTreeSet<DomainName>),
 }
 

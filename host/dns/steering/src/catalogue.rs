@@ -40,7 +40,8 @@ use crate::policies::Policies;
 /// reports any problem.
 const ASKS_WITHIN: Duration = Duration::from_secs(3);
 
-/// The catalogue of the desired state. It works on any member, and changes nothing but the store.
+/// The API for reading and changing the DNS configuration: providers, records, sites and services. It works on any
+/// member, and changes nothing but the store.
 pub struct Catalogue {
     /// Providers with their settings, credentials and zones.
     pub bindings: Bindings,

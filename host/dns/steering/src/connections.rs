@@ -35,7 +35,7 @@ pub use self::queue::{Postponed, backoff, concerns_all};
 pub use self::ticket::Ticket;
 use crate::connections::meter::CallMeter;
 
-/// The provider binding that has a copy of a zone.
+/// The provider binding (a configured DNS account) that serves one copy of a zone.
 pub struct CopyBinding {
     pub name: BindingName,
     /// The provider's stored configuration.
@@ -45,7 +45,7 @@ pub struct CopyBinding {
 }
 
 impl CopyBinding {
-    /// The identity by which the stored lists of record sets that Portolan owns refer to this provider.
+    /// The identity under which this provider appears in the stored lists of the record sets that Portolan owns.
     pub fn identity(&self) -> BindingIdentity {
         BindingIdentity {
             binding: self.name.clone(),

@@ -29,9 +29,9 @@ use crate::verify::{ZoneVerifier, measure_delays, watch_zones};
 
 /// DNS steering on this member. All durable state is in the store; the in-memory state of its parts may be lost.
 pub struct Steering {
-    /// The stored documents, events and histories.
+    /// Access to the documents, events and histories that DNS steering keeps in the replicated store.
     pub store: SteeringStore,
-    /// The desired state.
+    /// The desired state of DNS: providers, zones, sites and services.
     pub catalogue: Catalogue,
     /// Health checks.
     pub health: Arc<HealthMonitor>,

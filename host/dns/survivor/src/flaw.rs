@@ -1,7 +1,7 @@
 //! Deliberate protocol mistakes that tests switch on, to show that the simulation finds them. They cannot be switched
 //! on outside tests.
 
-/// A deliberate mistake.
+/// A deliberate bug that tests can switch on in the protocol for failover without a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
     /// A deliberate mistake: a member takes a DNS line over right after asking for it, without first reading the zone

@@ -323,8 +323,9 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence number that other sites must echo in their heartbeats to prove that these are fresh. It is that of
-    /// this member's newest heartbeat that is at least three intervals old, which every live site has read.
+    /// The sequence number that another site must repeat in its heartbeat to prove that the heartbeat is fresh. It is
+    /// the number of this member's newest heartbeat that is at least three intervals old, because every live site has
+    /// read that one.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;
@@ -446,8 +447,8 @@ impl Survivor {
         match self.quorum {
             Quorum::Lost => now_ms >= self.quorum_ms + times.announce_delay(),
             Quorum::Partial => true,
-            // All voters are back. Keep publishing the heartbeat for a while, because other sites may not know that yet
-            // and could take this site for dead.
+            // All Raft voters are reachable again. Keep publishing this site's heartbeat for a while, because other
+            // sites may not know that yet and could consider this site dead.
             Quorum::Whole => {
                 let late = now_ms >= self.quorum_ms + times.patience();
                 let shown = self.own_value.last_ordered_ms().is_some();

@@ -76,21 +76,21 @@ pub struct ZoneReading {
     pub provider_time: Option<u64>,
 }
 
-/// The result of a call that changes something.
+/// The result of a call that changes records at the DNS provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallResult {
     /// The change was made, or was already in place.
     Done,
     /// The change was certainly not made and will not be: it was refused, stale, or never sent.
     NotDone,
-    /// Unknown: there was no answer, or the answer does not say.
+    /// It is unknown whether the change was made: there was no answer, or the answer does not say.
     Unknown,
 }
 
-/// An input of the state machine.
+/// An input of the state machine that fails DNS lines over while the group has no quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// Only time has passed.
+    /// A timer tick: time has passed, and nothing else has happened.
     Tick,
     /// The state of the group's quorum. Sent whenever it changes.
     Quorum(Quorum),

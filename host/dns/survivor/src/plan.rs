@@ -32,7 +32,7 @@ impl SiteName {
                 text = text.escape_debug()
             )));
         }
-        // Parsing it as a domain name checks the remaining rule for labels: no hyphen at either end.
+        // Parse the site name as a domain name to check the remaining rule for DNS labels: no hyphen at either end.
         DomainName::parse(text).map(|_| Self(text.into()))
     }
 
@@ -322,8 +322,9 @@ impl Times {
         3 * self.interval
     }
 
-    /// How long after losing the quorum a member starts to publish heartbeats. It never exceeds the delay before
-    /// takeovers may start, or other sites could take a live member for dead.
+    /// How long after losing the quorum a member starts to publish its heartbeat TXT records. This never exceeds the
+    /// delay after which sites may take over each other's DNS lines, because they could otherwise mistake a live member
+    /// for a dead one.
     pub(crate) fn announce_delay(&self) -> u64 {
         self.quorum_delay.min(self.interval)
     }

@@ -1,7 +1,7 @@
 //! What a member has seen of the other sites' heartbeat TXT records, and whether those sites count as alive.
 //!
-//! Time is measured by this member's own clock. A heartbeat's age counts from the answer that first showed it to the
-//! request of the last read that still showed it. The timestamps in heartbeats are never used.
+//! Time is measured by this member's own clock, never by the timestamps in heartbeats. A heartbeat's age runs from the
+//! arrival of the first zone read that showed it to the start of the last read that still showed it.
 
 use std::collections::BTreeMap;
 

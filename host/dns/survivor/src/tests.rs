@@ -1,4 +1,4 @@
-//! Scenarios with two sites, with a fault at every moment in turn.
+//! Test scenarios with two sites. A scenario is repeated with its fault injected at each moment in turn.
 
 use crate::simulation::setup::{INTERVAL, Setup};
 use crate::simulation::simulator::{Link, Simulator};

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use portolan_dns::{DomainName, Family, LineCode, RecordKey, RecordValue, ServiceName};
 
-/// The largest record set that must be answered in full. Vendors answer with a part of a larger set: Route 53 with
-/// eight values.
+/// The most addresses that a record set may have for verification to expect all of them in an answer. For a larger set,
+/// vendors answer with only some values: Route 53 with eight.
 const ANSWERED_WHOLE: usize = 8;
 
 /// The addresses that a name has in one address family on one ISP line.
@@ -105,7 +105,7 @@ impl AddressSets {
         }
     }
 
-    /// Notes that a record set should have been deleted.
+    /// Marks the address sets with this key as leftovers: they still exist, but should have been deleted.
     pub fn mark_leftover(&mut self, key: &RecordKey) {
         for set in &mut self.sets {
             set.is_leftover |= key.rtype.is(set.family.record_type()) && key.line == set.line;
@@ -119,7 +119,8 @@ impl AddressSets {
         sets.chain(aliases.map(|it| (Family::Ipv4, it.line.clone()))).collect()
     }
 
-    /// Whether the name is behind a proxy, which has addresses of both families.
+    /// Whether the DNS provider answers for this name with the addresses of its own proxy, which has both IPv4 and IPv6
+    /// addresses.
     pub(crate) fn is_proxied(&self) -> bool {
         self.sets.iter().any(|it| it.is_proxied) || self.aliases.iter().any(|it| it.is_proxied)
     }

@@ -37,8 +37,9 @@ impl Client {
     }
 }
 
-/// The client subnet to use for each line at a plugin's name servers: from `verify.subnets`, from the networks in the
-/// plugin's setting `lines`, or a typical one.
+/// For each ISP line, the EDNS client subnet to send when querying the name servers of a plugin's provider. It comes
+/// from `verify.subnets`, else from the networks in the plugin's setting `lines`, else from a built-in list of typical
+/// subnets.
 pub(crate) fn of(setup: &ZoneSetup<'_>) -> BTreeMap<LineCode, Client> {
     let networks = networks(setup.plugin_settings.get("lines"));
     let mut clients: BTreeMap<LineCode, Client> = match networks.is_empty() {
@@ -87,7 +88,8 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
                 .retain(|line, it| it.is_certain && (!line.is_default() || is_given(line)));
         }
         for (line, address) in &examples {
-            // Use a /24 or /48: resolvers send no longer prefixes, and vendors may ignore longer ones.
+            // Use a /24 (IPv4) or /48 (IPv6) as the client subnet: resolvers never send longer prefixes, and vendors
+            // may ignore longer ones.
             let usual = IpNet::new(*address, if address.is_ipv4() { 24 } else { 48 });
             let client = match is_certain {
                 true => Client::certain((*address).into()),
@@ -128,8 +130,8 @@ fn networks(lines: Option<&Value>) -> Vec<(LineCode, IpNet)> {
     networks
 }
 
-/// Picks for each line an address that longest-prefix matching puts on that line alone, and for `default` an address on
-/// no line.
+/// Picks a sample client address for each ISP line, one that longest-prefix matching assigns to that line only. For
+/// `default`, picks an address that belongs to no line.
 fn samples(networks: &[(LineCode, IpNet)]) -> BTreeMap<LineCode, Client> {
     let default = LineCode::default_line();
     let is_only_on = |line: &LineCode, prefix: u8, address: &IpAddr| {

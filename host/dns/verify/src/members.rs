@@ -44,7 +44,8 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Creates the access to the members' DNS servers, and registers the handlers for other members' requests.
+    /// Creates the handle through which this member queries the members' embedded DNS servers, and registers the
+    /// handlers for other members' requests.
     pub(crate) fn new(member: Member, own: Option<OwnServer>) -> Self {
         let shared = own.clone();
         member.on_ask(CLIENTS, move |_| {

@@ -23,7 +23,7 @@ use crate::servers::{Endpoint, NameServers, NoReply, Problem, Server, Servers, Z
 use crate::settings::DNS_PORT;
 use crate::zone::{broken_chain, lost_server};
 
-/// [`NameServers`] on the network.
+/// The implementation of [`NameServers`] that sends real DNS queries over the network.
 pub(crate) struct Network {
     members: Members,
     finder: ServerFinder,

@@ -53,7 +53,7 @@ pub(crate) fn message(name: &str, rtype: RecordType) -> Result<DnsMessage, Messa
     Ok(message)
 }
 
-/// The type of the records of a family.
+/// The DNS record type for an address family: A for IPv4, and AAAA for IPv6.
 pub(crate) fn record_type(family: Family) -> RecordType {
     match family {
         Family::Ipv4 => RecordType::A,
@@ -61,7 +61,7 @@ pub(crate) fn record_type(family: Family) -> RecordType {
     }
 }
 
-/// The address in a record.
+/// The IP address in an A or AAAA record. `None` for other record types.
 pub(crate) fn address(record: &Record) -> Option<IpAddr> {
     match &record.data {
         RData::A(address) => Some(IpAddr::V4(address.0)),

@@ -39,13 +39,13 @@ pub struct NameReport {
     pub lines: Vec<LineReport>,
 }
 
-/// The verification of one line of a name, in one family.
+/// The result of verifying the DNS answers for one name, on one ISP line and in one address family.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "VerifiedLine")]
 pub struct LineReport {
     /// The ISP line whose answers were verified.
     pub line: LineCode,
-    /// The family.
+    /// The address family (IPv4 or IPv6) whose answers were verified.
     pub family: Family,
     /// The desired addresses. Empty if the line has no desired record set.
     pub desired: Vec<IpAddr>,
@@ -64,11 +64,11 @@ pub struct LineReport {
     pub verdict: Verdict,
 }
 
-/// What one server answers a client.
+/// The answer that one name server gives to the query for one client subnet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ServerAnswer")]
 pub struct Answer {
-    /// The server.
+    /// The name server that was queried.
     pub server: Message,
     /// The client subnet in the query.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -21,7 +21,7 @@ const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// such names, which problem reports show by name.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
-/// Names by the time at which they are due.
+/// The domain names that wait for verification, ordered by the time at which each is due.
 #[derive(Default)]
 struct Queue {
     times: HashMap<DomainName, Instant>,
@@ -131,7 +131,8 @@ impl Schedule {
         })
     }
 
-    /// Holds back the urgent or the routine batches until `turn`, when the query rate limit allows them.
+    /// Delays the urgent or the routine batches of names to verify until `turn`, the time at which the query rate limit
+    /// allows them.
     pub fn wait_until(&mut self, turn: Instant, is_urgent: bool) {
         self.queues[usize::from(is_urgent)].turn = Some(turn);
     }

@@ -64,7 +64,7 @@ pub struct ZoneSetup<'a> {
 pub struct Servers {
     /// The name servers that can be queried.
     pub servers: Vec<Server>,
-    /// Why other name servers cannot be queried, or why there are none.
+    /// The problems that keep some of the zone's name servers from being queried, or that explain why none were found.
     pub problems: Vec<Problem>,
     /// The lines that the provider serves as DNS views: separate zones whose clients do not fall back to `default`. No
     /// client subnet selects a view, so it is verified through the provider's API instead of by queries.
@@ -76,7 +76,7 @@ pub struct Servers {
 pub enum Problem {
     /// The zone is broken for clients too: they get no usable answer.
     Unserved(Message),
-    /// Clients may be served; this member cannot tell.
+    /// This member cannot tell whether the zone's clients get usable answers.
     Unknown(Message),
 }
 

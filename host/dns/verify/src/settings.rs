@@ -13,7 +13,7 @@ const MOST_SERVERS: usize = 16;
 const MOST_SUBNETS: usize = 256;
 pub(crate) const DNS_PORT: u16 = 53;
 
-/// How the zones of a provider are verified.
+/// The settings for verifying that a DNS provider's name servers give the desired answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct VerifySettings {

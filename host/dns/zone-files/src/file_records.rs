@@ -26,7 +26,7 @@ pub(crate) struct FileRecords {
     pub(crate) doubts: BTreeSet<Doubt>,
 }
 
-/// A record set of the file.
+/// A DNS record set that was read from an imported file.
 #[derive(Debug)]
 pub(crate) struct FileSet {
     pub(crate) set: DesiredSet,

@@ -77,7 +77,7 @@ pub struct CheckedImport {
     pub report: ImportReport,
 }
 
-/// What an import changes, and what it does not take from its file.
+/// The report of a zone file import: which record sets it changes, and which entries of the file it leaves out.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ImportReport {
     /// The changes to the zone's desired record sets.

@@ -8,7 +8,7 @@ use crate::file_records::FileRecords;
 use crate::read::ReadOptions;
 use crate::{DesiredSet, ZoneSets};
 
-/// The new desired records.
+/// A zone's desired record sets after those of an imported file were merged in.
 #[derive(Debug)]
 pub(crate) struct Merged {
     pub(crate) sets: ZoneSets,

@@ -11,7 +11,7 @@ use serde::Serialize;
 /// A note in the import report: where an entry is in the imported file, and a remark on it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct ImportNote {
-    /// The number of the entry's line or row, or its index in JSON.
+    /// The number of the line or row that the imported entry is on, or its index in a JSON file.
     pub line: usize,
     /// Where the entry is, for people: `line 3`, `row 3, column D`, `records[3]`.
     pub place: Message,

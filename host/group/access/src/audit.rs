@@ -176,7 +176,7 @@ pub(crate) fn read(key: &str, record: &Record) -> Option<AuditEntry> {
 /// delay.
 type Position = (Revision, Option<Key>);
 
-/// A reader that follows the audit.
+/// A reader that streams the entries of the audit log as they are added.
 struct Follower {
     member: Member,
     changes: Watch,

@@ -115,7 +115,8 @@ impl Clearance {
     /// checks that condition.
     ///
     /// # Errors
-    /// The store's error. After a failed guard, [`Clearance::lost`] tells whether the client has lost its right.
+    /// The store's error. If a condition of the transaction failed, [`Clearance::lost`] tells whether the cause is that
+    /// the client has lost its right.
     pub async fn commit(&self, mut txn: Txn, next: Committer<'_>) -> Result<Revision, StoreError> {
         let who = match &*self.status.lock() {
             Status::Granted(who) => Some(who.clone()),

@@ -84,7 +84,7 @@ impl LoginError {
 /// Why a token or a role cannot be read or changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum AccessError {
-    /// The request is at fault.
+    /// A field of the request is invalid.
     #[error("{at} {message}")]
     Invalid {
         /// The name of the invalid field.

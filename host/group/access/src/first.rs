@@ -17,10 +17,11 @@ use crate::holder::{Credential, Holder};
 use crate::token::{Token, TokenHash};
 
 const FILE: &str = "first-token.json";
-/// The token's name in the group.
+/// The name under which the first administrator's token is stored.
 const NAME: &str = "admin";
 
-/// The content of the file that holds the first administrator's token until it is stored.
+/// The content of the file that keeps the hash of the first administrator's token until it is moved into the Raft
+/// store.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct FirstToken {
     token: TokenHash,

@@ -52,7 +52,8 @@ impl Identity {
         Self { kind, name, role_name, role, since: Revision::ZERO, role_since: None }
     }
 
-    /// The holder of the token in this member's configuration: an administrator.
+    /// The identity of a client that presents the token from this member's configuration. Such a client is an
+    /// administrator.
     pub(crate) fn file() -> Self {
         static FILE: LazyLock<Identity> =
             LazyLock::new(|| administrator(IdentityKind::File, "file"));

@@ -12,7 +12,8 @@ use crate::logins::network;
 use crate::memory::{Budget, RequestMemory};
 use crate::options::LimitOptions;
 
-/// The key under which limits are counted. A request counts both for its token's name and for its address.
+/// The key under which rate and concurrency limits are counted. A request counts both against its token's name and
+/// against its client's address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Client {
     Name(Arc<str>),

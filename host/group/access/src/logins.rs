@@ -118,7 +118,8 @@ pub(crate) fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Counts one waiting refusal of a network, until it is dropped.
+/// A guard that counts one failed login from a client network while its refusal is being delayed. Dropping the guard
+/// ends the count.
 struct RefusalSlot<'a>(&'a Logins, IpAddr);
 
 impl Drop for RefusalSlot<'_> {

@@ -79,7 +79,8 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-/// A reservation of this many KiB in one share of a budget, released on drop.
+/// A reservation of memory, released on drop. It holds the budget, the share of the budget that it was taken from, and
+/// its size in KiB.
 #[derive(Debug)]
 struct Taken(Arc<Budget>, MemoryUse, u32);
 
@@ -132,7 +133,7 @@ impl RequestMemory {
     /// Waits until both the client's and the shared budget have room, and reserves it. The client's budget comes first,
     /// so that a client with many large requests delays only itself.
     pub async fn take(&self, usage: MemoryUse, bytes: usize) {
-        // The semaphores are never closed.
+        // Both calls always return a permit, because the semaphores are never closed.
         if let Some(own) = self.0.own.take(usage, bytes).await
             && let Some(all) = self.0.all.take(usage, bytes).await
         {

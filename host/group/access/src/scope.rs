@@ -43,7 +43,7 @@ pub enum Scope {
     Sites,
     /// Plugins, and the hosts that they may reach.
     Plugins,
-    /// Metrics.
+    /// The permission scope that covers the daemon's metrics.
     Metrics,
     /// Tokens and roles. Write access here amounts to full access, because it can create a token with any role.
     Access,
@@ -153,7 +153,7 @@ impl FromStr for Scope {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Verb {
-    /// Reads, and reveals no secret.
+    /// The permission for requests that only read and reveal no secret.
     Read,
     /// Changes something, or reveals a secret.
     Write,

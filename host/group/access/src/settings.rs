@@ -96,7 +96,8 @@ impl GroupSettings {
         }
     }
 
-    /// Whether these settings ask for a network or a backup schedule that the `present` settings do not have.
+    /// Whether these settings allow a private network, or set a backup schedule, that the `present` settings do not
+    /// have.
     fn go_beyond(&self, present: &Self) -> bool {
         !self.private_networks.is_subset(&present.private_networks)
             || self.backup.is_some() && self.backup != present.backup
@@ -145,7 +146,8 @@ impl Settings {
         Documents::new(self.member.clone(), Space::System)
     }
 
-    /// The settings with the members that ignore them, and their revision.
+    /// Returns the group's stored settings, including the list of members that do not apply them, and the settings'
+    /// revision.
     pub async fn get(&self) -> Result<(GroupSettings, Revision), AccessError> {
         let ((settings, revision), (_, ignored_by)) =
             (self.stored().await?, self.ask_members().await);

@@ -156,7 +156,8 @@ impl Field {
     }
 }
 
-/// Both values as the same JSON type, with null read as `empty`. `None` if either has another type.
+/// Reads the JSON values `before` and `after` as the type that `as_kind` selects, with null read as `empty`. `None` if
+/// either has another type.
 fn either<'a, T>(
     before: &'a Value,
     after: &'a Value,

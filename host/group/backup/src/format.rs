@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 
 /// The magic bytes at the start of every backup. The format version follows them.
 pub(crate) const NAME: &[u8; 7] = b"PTLBACK";
-/// The version of the format.
+/// The version of the backup file format.
 pub(crate) const FORMAT: u8 = 1;
 
 /// The length in bytes of the header (kind, length and checksum) that precedes each part of a backup file.
@@ -70,7 +70,7 @@ pub struct Header {
 pub(crate) struct Trailer {
     /// The number of rows.
     pub(crate) rows: u64,
-    /// The SHA-256 of all bytes before this part, in hexadecimal digits.
+    /// The SHA-256 of all bytes of the backup file before this trailer, in hexadecimal digits.
     pub(crate) sha256: String,
 }
 

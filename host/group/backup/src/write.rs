@@ -142,7 +142,8 @@ impl Backup {
         }
     }
 
-    /// Encodes the next part of rows, or of an attached file. `None` after the last row.
+    /// Encodes the next part of the backup file, which holds either rows of the store or a piece of an attached file.
+    /// `None` after the last row.
     fn some_rows(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut part = begin();
         let mut last = None;

@@ -122,7 +122,7 @@ pub enum Error {
         /// The address of the member that already has the id.
         addr: String,
     },
-    /// The id was given to another data directory before.
+    /// The member id was already assigned to a member with another data directory.
     #[error(
         "id {id} was given to another data directory before, and an id is given once: leave the id out to \
          get one, or take {next}"
@@ -154,7 +154,7 @@ pub enum Error {
         /// How many log entries the member lacks.
         lag: u64,
     },
-    /// A membership change that a majority of its new voters does not confirm.
+    /// A membership change has not been confirmed in time by a majority of the new set of voters.
     #[error(
         "{what} is not confirmed by a majority of the new voters after {waited_ms} ms, and nothing can be \
          stored before it is: start those that are down. If they are lost, stop this member and make it a \
@@ -428,9 +428,9 @@ pub enum StartError {
     WrongId {
         /// The data directory.
         path: PathBuf,
-        /// The id in the directory.
+        /// The member id that is stored in the data directory.
         found: MemberId,
-        /// The id that was asked for.
+        /// The member id that the daemon was started with, which differs from the id in the data directory.
         wanted: MemberId,
     },
     /// The member runs already, from another copy of this directory.
@@ -506,7 +506,7 @@ pub enum StartError {
         /// Why no other member could provide a snapshot.
         reason: Message,
     },
-    /// A directory that holds no member of a group.
+    /// The data directory to recover does not belong to a member of any Raft group.
     #[error(
         "{} holds no member of a group: there is nothing to recover. Name the data directory of a member \
          that has stopped",
@@ -552,7 +552,7 @@ pub enum StartError {
     /// The group refused the invitation.
     #[error("the group at {addr} does not accept this member: {reason}")]
     NotInvited {
-        /// The address that was asked.
+        /// The address at which this member asked to join the group.
         addr: String,
         /// The group's reason for refusing the invitation.
         reason: Message,

@@ -134,7 +134,7 @@ impl RaftOptions {
             max_payload_entries: crate::member::write_gate::ROUND as u64,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after),
             max_in_snapshot_log_to_keep: self.log_keep,
-            // Each purge writes a log record, so entries are purged in batches.
+            // Purge old Raft log entries in batches, because each purge itself writes a record to the log.
             purge_batch_size: 256.min(self.snapshot_after),
             // A snapshot is made every `snapshot_after` entries, so it can be that far behind the log. The lag that
             // triggers sending one must be larger, or a member that has just installed it would be sent another.

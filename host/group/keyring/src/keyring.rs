@@ -35,7 +35,7 @@ impl Default for KeyOptions {
     }
 }
 
-/// The cluster key of this member, and its part in rotations.
+/// Manages this member's cluster key, which encrypts stored secrets, and does this member's part in key rotations.
 #[derive(Clone)]
 pub struct Keyring {
     pub(crate) member: Member,
@@ -65,7 +65,7 @@ impl Keyring {
         Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
     }
 
-    /// Takes part in rotations until `stop`.
+    /// Runs this member's part in rotations of the cluster key, until `stop` is cancelled.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         self.answer_members();
         let follow = async {

@@ -60,7 +60,7 @@ pub struct Secrets<'a> {
 }
 
 impl<'a> Secrets<'a> {
-    /// Creates a visitor that uses these keys.
+    /// Creates a visitor that checks stored secrets, and re-encrypts outdated ones, with these cluster keys.
     pub fn new(key: &'a ClusterKey) -> Self {
         Self { key, total: 0, outdated: 0, locked: Vec::new() }
     }

@@ -12,7 +12,7 @@ use crate::keyring::Keyring;
 use crate::rotation::{KeyPlan, MemberKeys};
 use crate::sealed::Secrets;
 
-/// The keys of the group, by their ids, and what they seal.
+/// The status of the group's encryption keys: their ids, and how many stored secrets they encrypt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeyStatus {
     /// The keys that members hold. The first one seals new secrets.
@@ -45,7 +45,7 @@ pub struct RotationStatus {
 /// A member that has not completed the current step of a key rotation yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Awaited {
-    /// The member.
+    /// The member that the key rotation is waiting for.
     pub member: MemberId,
     /// Why the member has not completed the step.
     pub reason: Message,

@@ -50,7 +50,7 @@ impl KeyChange {
     }
 }
 
-/// A piece of a batch of changes, with its cached encodings. Several watchers may share it.
+/// A size-limited part of a batch of key changes, with its cached encodings. Several watchers may share it.
 #[derive(Debug, Default)]
 pub struct Changes {
     pub(crate) all: Vec<KeyChange>,
@@ -72,7 +72,8 @@ impl Changes {
         self.encoded.get().map_or(self.bytes, |_| 0)
     }
 
-    /// The changes as encoded by `encode`. The result is cached, so `encode` runs only for the first watcher.
+    /// Returns these key changes as encoded by `encode`. The result is cached, so `encode` runs only for the first
+    /// watcher that is sent these changes.
     pub fn encoded(&self, encode: impl FnOnce(&[KeyChange]) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(&self.all)).clone()
     }
@@ -135,7 +136,7 @@ impl Batch {
         }
     }
 
-    /// The changes of keys that begin with `prefix`, after a position.
+    /// Selects the batch's changes that come after the position `after` and whose keys begin with `prefix`.
     pub(crate) fn select(&self, prefix: &str, after: Position) -> Vec<Piece> {
         let start = self.changes.partition_point(|it| &*it.key < prefix);
         let count = self.changes[start..].partition_point(|it| it.key.starts_with(prefix));

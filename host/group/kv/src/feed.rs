@@ -22,9 +22,10 @@ const PAUSE_PER_WATCHER: Duration = Duration::from_micros(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// A batch with this many bytes of values is sent without waiting for the pause between batches.
 const BATCH_BYTES: usize = 4 << 20;
-/// How far a watcher may be behind, in bytes of all changes.
+/// How far a watcher may fall behind, measured as the total size in bytes of the changes to all keys.
 const KEPT_BYTES: usize = 32 << 20;
-/// Watchers hear at least this often that nothing has happened, or that their member has lost its group.
+/// The longest time without a message to a watcher. It is then told that nothing has changed, or that its member has
+/// lost contact with the group.
 pub(crate) const QUIET: Duration = Duration::from_secs(5);
 
 /// The most recent batches of changes, from which watchers read.
@@ -33,7 +34,7 @@ pub(crate) struct RecentBatches {
     pub(crate) batches: VecDeque<Arc<Batch>>,
     /// The sequence number of the first batch in `batches`.
     pub(crate) first: usize,
-    /// The revision that the batches reach. Later batches have the changes after it.
+    /// The store revision up to which these batches contain all changes. Later batches have the changes after it.
     pub(crate) up_to: Revision,
     /// The error that has ended the shared reader of key changes, once no more batches will come.
     pub(crate) end: Option<KvError>,

@@ -1,4 +1,4 @@
-//! A key as a reader gets it.
+//! A key and its value, as a read of the key-value store returns them.
 
 use bytes::Bytes;
 use portolan_consensus::{Key, Record, Revision, Space, State};

@@ -87,7 +87,8 @@ impl Kv {
         Ok(self.end(id, Txn::new()).await?)
     }
 
-    /// Ends a lease if the guards of `condition` hold. It only deletes, so it works in a full store.
+    /// Ends a lease if the guards of `condition` hold. This only deletes keys, so it works even when the store has
+    /// reached its size limit.
     pub(crate) async fn end(&self, id: LeaseId, condition: Txn) -> Result<(), StoreError> {
         // Delete the record of the lease's grant first. From then on, the lease accepts no more keys and no keep-alive.
         let end = condition.delete(Space::System, id.granted());
@@ -98,8 +99,8 @@ impl Kv {
                 return Ok(());
             }
             match self.member.txn(sweep(&state, id)).await {
-                // Retry if a key was written meanwhile. That write has detached the key from the lease, so the loop
-                // terminates.
+                // Retry if one of the lease's keys was written meanwhile. That write has detached the key from the
+                // lease, so the loop terminates.
                 Ok(_) | Err(StoreError::GuardFailed { .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -15,7 +15,8 @@ const KEPT_FOR: Duration = Duration::from_secs(60);
 /// overwritten data in memory.
 const MOST: usize = 64;
 
-/// The kept snapshots by revision, each with the task that drops it after a while.
+/// The store snapshots that are kept for the next page of a key list, by revision. Each comes with the task that drops
+/// it after a while.
 #[derive(Default)]
 pub(crate) struct Pinned(Mutex<BTreeMap<Revision, (State, AbortOnDropHandle<()>)>>);
 

@@ -122,7 +122,8 @@ impl Watcher {
         Ok(changes.transpose()?.map(WatchUpdate::Changes))
     }
 
-    /// Queues the next piece of the store's history. Only changes of the watched keys are copied.
+    /// Queues the next batch of past changes from the store's history, for a watcher that is catching up. Only changes
+    /// of the watched keys are copied.
     fn read_past(&mut self) -> Result<(), KvError> {
         let Some((history, up_to)) = &mut self.past else {
             return Ok(());

@@ -38,7 +38,7 @@ impl Row<'_> {
     }
 }
 
-/// Packed rows in the order of their keys. None of its buffers has spare capacity.
+/// A leaf of the table's tree, with rows packed in key order. None of its buffers has spare capacity.
 #[derive(Clone)]
 pub(crate) struct Leaf {
     /// One byte of each key's hash, which a lookup scans. A binary search would take a cache miss at each step.

@@ -1,4 +1,5 @@
-//! The leaves in order: a tree of two levels, whose clones share what they have not changed.
+//! The ordered leaves of an in-memory table, kept in a tree of two levels. Clones of the tree share the parts that they
+//! have not changed.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ impl Leaves {
         Self(Arc::new(Branch::new(vec![Arc::new(branch)], vec![])))
     }
 
-    /// The leaf that a key belongs to.
+    /// Finds the position in the tree of the leaf that holds this key, or would hold it.
     pub(crate) fn place(&self, key: &str) -> Place {
         let branch = self.0.child_for(key);
         Place { branch, leaf: self.0.children[branch].child_for(key) }

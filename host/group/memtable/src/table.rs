@@ -94,8 +94,8 @@ impl Table {
         }
     }
 
-    /// Writes rows with ascending keys. Runs that fill a whole leaf are packed at once. `replaced` is called with each
-    /// key that already had a row, and the length of its old value.
+    /// Writes rows whose keys are in ascending order. Consecutive rows that fill a whole leaf of the tree are packed
+    /// into it in one step. `replaced` is called with each key that already had a row, and the length of its old value.
     pub fn put_ascending(&mut self, mut rows: Vec<NewRow>, replaced: &mut dyn FnMut(&str, usize)) {
         let mut rest = &mut rows[..];
         while !rest.is_empty() {
@@ -115,8 +115,8 @@ impl Table {
         }
     }
 
-    /// If the key range from `first` to `last` fits between one leaf's last key and the next leaf, returns the position
-    /// of that first leaf.
+    /// If the keys from `first` to `last` all fall between the last key of one leaf and the start of the next leaf,
+    /// returns the position of the earlier leaf.
     fn gap(&self, first: &str, last: &str) -> Option<Place> {
         let place = self.leaves.place(first);
         let leaf = self.leaves.get(place);

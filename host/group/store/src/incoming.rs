@@ -1,4 +1,4 @@
-//! The snapshot that arrives on one connection.
+//! Receives a Raft snapshot that another member sends in chunks over one connection.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,16 +1,16 @@
-//! How much live data there is, and whose it is.
+//! Counts the bytes of the rows that are currently in the store (live data), by the owner of the rows.
 
 use crate::types::Space;
 
 /// The key prefix of the users' leases in the space `system`.
 const LEASES: &str = "leases/";
 
-/// Whom a row belongs to.
+/// Whether a row of the store holds users' data or the daemon's own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
     /// The users' keys, leases and locks.
     Users,
-    /// Everything else: sites, zones, clusters, tokens, the audit.
+    /// All data that is not the users' own: sites, zones, clusters, tokens and the audit log.
     Daemon,
 }
 
@@ -29,7 +29,8 @@ impl LiveBytes {
         self.users + self.daemon
     }
 
-    /// The counter that a row belongs to.
+    /// The byte counter that a row counts towards: the users' for their keys and leases, and the daemon's for
+    /// everything else.
     pub(crate) fn of(&mut self, space: Space, key: &str) -> &mut u64 {
         match space {
             Space::User => &mut self.users,

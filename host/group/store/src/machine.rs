@@ -1,4 +1,5 @@
-//! Tells system errors from damaged data: a full disk says nothing about the data on it.
+//! Distinguishes errors of the operating system from damaged data. For example, a full disk does not mean that the data
+//! on it is damaged.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};

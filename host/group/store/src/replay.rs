@@ -32,8 +32,8 @@ impl VoidOps {
         Self { after: revision.0, ops: VecDeque::new() }
     }
 
-    /// Cuts this list of operations that changed no key back to the log index `applied`. Later entries will be applied
-    /// again, which lists their operations again.
+    /// Drops the entries after the log index `applied` from this list of operations that changed no key. The later log
+    /// entries will be applied again, which adds their operations to the list again.
     pub(crate) fn up_to(mut self, applied: Revision) -> Self {
         self.ops.retain(|(index, _)| *index <= applied.0);
         self.after = self.after.min(applied.0);

@@ -36,7 +36,7 @@ pub(crate) struct Changes {
     pub rows: HashMap<(Space, Key), Option<Record>>,
     /// The last entry that these changes include.
     pub applied: Option<LogId>,
-    /// The membership as of the entry `applied`.
+    /// The Raft membership as of the log entry `applied`.
     pub membership: StoredMembership,
     /// The recent operations that changed no key, such as those of failed transactions. They must be skipped when the
     /// history for watches is rebuilt from the log after a restart.
@@ -177,7 +177,8 @@ impl State {
         })
     }
 
-    /// Sets or removes a row as it was stored elsewhere (when loading, or installing a snapshot).
+    /// Sets or removes a row, keeping the revisions that `record` already has. Used when loading the store or
+    /// installing a snapshot.
     pub fn set(&mut self, space: Space, key: Key, record: Option<Record>) {
         match record {
             Some(it) => _ = self.put(space, &key, it.value, Some(it.created), it.modified),

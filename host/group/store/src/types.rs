@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 pub enum Space {
     /// The keys that users write through the key-value API, and nothing else.
     User,
-    /// Sharded clusters.
+    /// The key space for the data of managed database clusters.
     Shards,
-    /// DNS steering.
+    /// The key space for the data of DNS steering.
     Steering,
     /// Installed plugins and their grants.
     Plugins,
@@ -25,7 +25,7 @@ pub enum Space {
 }
 
 impl Space {
-    /// All spaces, in the order of their discriminants.
+    /// All key spaces of the store, in the order of their discriminants.
     pub const ALL: [Space; 5] =
         [Space::User, Space::Shards, Space::Steering, Space::Plugins, Space::System];
 }
@@ -192,7 +192,7 @@ pub struct Page {
     pub items: Vec<(Key, Record)>,
     /// Whether keys were left out because of the limit.
     pub more: bool,
-    /// The revision that the page shows.
+    /// The store revision as of which the page's keys were read.
     pub revision: Revision,
 }
 

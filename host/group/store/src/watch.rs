@@ -17,8 +17,8 @@ pub(crate) const MAX_BYTES: usize = 16 << 20;
 /// Why a watch cannot go on.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WatchError {
-    /// Changes between the last one seen and `oldest` are no longer kept: scan, and watch from the
-    /// scan's revision.
+    /// The changes between the last one that the watcher saw and the revision `oldest` are no longer kept. The caller
+    /// must scan the keys again, and watch from that scan's revision.
     #[error("changes up to revision {oldest} are no longer kept; read the prefix again")]
     Compacted {
         /// The oldest revision from which a watch can still begin.
@@ -67,7 +67,7 @@ impl EventRing {
 pub(crate) struct WatchHistory([watch::Sender<EventRing>; Space::ALL.len()]);
 
 impl WatchHistory {
-    /// A history that begins right after `revision`.
+    /// An empty history of key changes, which begins right after `revision`.
     pub(crate) fn starting_after(revision: Revision) -> Self {
         Self(Space::ALL.map(|_| watch::Sender::new(EventRing::starting_after(revision, 0))))
     }

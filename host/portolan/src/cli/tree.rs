@@ -51,7 +51,8 @@ fn complete(
     let prefix = format!("{path} ");
     let mut parts = Vec::from_iter(command.get_after_help().map(ToString::to_string));
     if LOCAL.contains(&path.as_str()) {
-        // Hide the server flags by shadowing the global ones with hidden copies.
+        // This command needs no server, so hide the global flags for connecting to one by shadowing them with hidden
+        // copies.
         command = command.args(hidden);
     } else if above.is_empty() && parts.is_empty() {
         parts.push(EXIT_CODES.to_owned());

@@ -15,7 +15,7 @@ use crate::contract_options::SecretError;
 /// Why the daemon did not start or did not stop cleanly.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// The address cannot be used.
+    /// The daemon cannot listen on this address.
     #[error("cannot listen on {address}")]
     Listen { address: SocketAddr, source: std::io::Error },
     /// The member did not start.
@@ -68,7 +68,7 @@ pub enum DaemonError {
     /// The member's disk or Raft core failed for good.
     #[error("the member failed and stops: {reason}")]
     Failed {
-        /// What the member reported.
+        /// The reason that the Raft member gave for its failure.
         reason: String,
     },
     /// A task that the daemon cannot run without has panicked.

@@ -22,9 +22,9 @@ pub(super) struct SettingsFollower {
 }
 
 impl SettingsFollower {
-    /// Makes the private networks in the group's settings count in addition to those in `config`. If clients must
-    /// authenticate, outbound requests may reach no other private network, because a client is then not necessarily an
-    /// administrator of this machine.
+    /// Creates the follower, and allows the private networks in the group's settings in addition to those in `config`.
+    /// If clients must authenticate, outbound requests may reach no other private network, because a client is then not
+    /// necessarily an administrator of this machine.
     pub(super) fn new(config: &mut Config) -> Self {
         let (group, is_closed) = (GroupNetworks::default(), !config.lets_all_in());
         for networks in [

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The folders under `host`, from the top down. A crate may import from its own and from those after it.
+/// The folders under `host`, from the highest layer to the lowest. A crate may import crates from its own folder and
+/// from the folders listed after it.
 const FOLDERS: &str = "portolan cli api status sites dns clusters wasm group wire base histogram";
 
 /// A crate under `host`.

@@ -24,7 +24,7 @@ fn pages_in(directory: &Path) -> Vec<PathBuf> {
     files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
-/// The pages of the book, and its summary.
+/// The paths of the documentation's pages under `docs/`, including its table of contents.
 fn book() -> Vec<PathBuf> {
     let folders = ["docs", "docs/guides", "docs/reference", "docs/zh/guides"];
     folders.map(|it| pages_in(&root().join(it))).concat()

@@ -146,7 +146,7 @@ impl Forecaster {
         let Some(leader) = leader.filter(|it| *it != self.member.id()) else {
             return self.here(scenario, effort).await;
         };
-        // Plain data, so serde_json cannot fail on it.
+        // Serializing the question to JSON cannot fail, because it contains only plain data.
         let question = serde_json::to_vec(&(scenario, effort == Effort::Full)).unwrap_or_default();
         let answer: Answer = match self.member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
             Ok(answer) => {

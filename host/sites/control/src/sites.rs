@@ -48,7 +48,8 @@ pub struct Ports {
     pub adopter: Adopter,
 }
 
-/// The service for whole sites on this member: forecasts, plans, hooks, windows and resources.
+/// This member's entry point for operations on whole sites: forecasts, evacuation and return plans, hooks, maintenance
+/// windows and site resources.
 pub struct Sites {
     /// The plans for evacuations and returns.
     pub plans: Plans,

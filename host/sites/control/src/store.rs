@@ -1,4 +1,4 @@
-//! The documents of sites, in the space `system`.
+//! Stores the documents of site operations, such as evacuation plans, in the store's key space `system`.
 
 use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};

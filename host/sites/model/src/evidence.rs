@@ -34,7 +34,7 @@ pub struct Dependency {
     pub checked_ms: Option<u64>,
 }
 
-/// What is known of a dependency, from worst to best.
+/// Whether a precondition for failover is known to hold, ordered from worst to best.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -49,14 +49,14 @@ pub enum Proof {
     Proven,
 }
 
-/// What the state of a dependency rests on, from weakest to strongest.
+/// The kind of evidence on which a precondition for failover was judged, from weakest to strongest.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDependencyGrounds")]
 pub enum Grounds {
-    /// The operator has stated it, and nothing has verified it.
+    /// The precondition for failover rests on the operator's word, and nothing has verified it.
     Stated,
     /// The precondition for failover was judged from a setting or a server's own report, without a test.
     Read,
@@ -210,8 +210,8 @@ impl Need {
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
         let is_disputed =
             findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
-        // If members disagree on a test of what clients see, the dependency is unproven and not failed: clients may
-        // well reach a standby site that one member does not.
+        // If members get different results from a test of what clients would see, report the precondition for failover
+        // as unproven, not as failed: clients may well reach a standby site that one member cannot reach.
         let is_about_clients = matches!(
             self.trial,
             Trial::Check(_) | Trial::Unchecked { .. } | Trial::Visit(_) | Trial::Port { .. }

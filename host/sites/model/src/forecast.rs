@@ -89,7 +89,7 @@ pub struct Forecast {
 impl Document for Forecast {}
 
 impl Forecast {
-    /// The dependencies without evidence.
+    /// The preconditions for failover that the forecast has no evidence for.
     pub fn unproven(&self) -> impl Iterator<Item = &Dependency> {
         self.dependencies.iter().filter(|it| it.state == Proof::Unproven)
     }
@@ -177,7 +177,7 @@ pub struct QuorumForecast {
     pub is_kept: bool,
     /// The number of voters.
     pub voters: usize,
-    /// The voters that answer now, and are not lost.
+    /// The voters that answer now, and that would survive the site's loss.
     pub left: BTreeSet<MemberId>,
     /// The members that are lost with the site, learners included.
     pub lost: BTreeSet<MemberId>,

@@ -1,4 +1,4 @@
-//! The limits of names, texts and numbers.
+//! Validates the names, texts and numbers that operators give for site moves, and defines their limits.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! An evacuation or a return, as it is stored.
+//! The stored plan for evacuating a site or returning it to service.
 
 use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
@@ -40,7 +40,7 @@ pub enum Order {
 }
 
 impl Order {
-    /// The order that undoes this one.
+    /// The opposite order of moving traffic and data, which a plan uses to undo a site move.
     #[must_use]
     pub fn reversed(self) -> Self {
         match self {
@@ -228,7 +228,7 @@ pub struct Report {
     pub longest_stall: Option<Stall>,
     /// Where the outcome differs from the forecast.
     pub differences: Vec<Message>,
-    /// The conditions that the site's move has relied on without evidence.
+    /// The preconditions that the site's move relied on although they had not been verified.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unproven: Vec<Message>,
 }

@@ -15,7 +15,8 @@ use crate::error::SitesError;
 use crate::names::{check_line, check_name};
 use crate::resource_state::ResourceState;
 
-/// The placeholder for a secret. In a request, it keeps the stored secret.
+/// The placeholder that is shown instead of a secret's value. Sending it in a request keeps the stored secret
+/// unchanged.
 pub const SET: &str = "set";
 /// The most entries in each of a site resource's `credentials`, `hosts`, `placement` and `after`.
 const MAX_ITEMS: usize = 64;
@@ -136,7 +137,7 @@ pub struct MoveRequest {
 }
 
 impl MoveRequest {
-    /// Validates the request's fields.
+    /// Validates the request's field `to`, the name of the instance to make active.
     pub fn check(&self) -> Result<(), SitesError> {
         check_line("to", &self.to, MAX_INSTANCE_BYTES)
     }

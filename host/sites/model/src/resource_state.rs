@@ -188,7 +188,7 @@ impl std::fmt::Display for SiteEvent {
 pub struct LossRecord {
     /// Since when the site is down, in milliseconds since 1970.
     pub since_ms: u64,
-    /// The names of the hooks that are not called again for this loss.
+    /// The names of the hooks that must not be called again for this outage of the site.
     pub called: BTreeSet<String>,
     /// Why hooks have failed, by hook name.
     pub failed: BTreeMap<String, Message>,

@@ -16,7 +16,7 @@ use crate::plan::{Direction, Order};
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SitePhase")]
 pub enum Phase {
-    /// The DNS lines move.
+    /// The phase of a site's evacuation or return that moves the DNS lines between sites.
     Traffic,
     /// The masters and the site resources move.
     Data,
@@ -42,7 +42,7 @@ pub enum StepKind {
     VerifyAnswers,
     /// Waits until resolvers have dropped the old answers.
     WaitTtl,
-    /// Hands the masters over.
+    /// Hands the role of database master over to replicas at another site.
     MoveMasters,
     /// Transfers Raft leadership to a voter at another site.
     MoveLeadership,

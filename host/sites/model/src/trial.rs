@@ -1,4 +1,5 @@
-//! The tests that members run to check the forecast of a site's loss or move, and their results.
+//! The live tests that members run to check a forecast of what a site's loss or move would cause, and the results of
+//! those tests.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -46,12 +47,13 @@ pub enum Trial {
         /// The site without a check.
         site: String,
         address: IpAddr,
-        /// The site whose health check is run against the site that has none. `None` if no site has a usable check.
+        /// The site whose health check is borrowed to test the standby site, which has no check of its own. `None` if
+        /// no site has a usable check.
         like: Option<String>,
     },
     /// Requests the same pages from a standby server and from the active server, and compares the responses.
     Visit(ServerPair),
-    /// Queries a name server for a zone, or connects to a Sentinel port.
+    /// A test that queries a member's name server for a zone, or connects to its Sentinel port.
     Port {
         /// The member that listens on the port under test. Only other members can test it, because a local connection
         /// proves nothing about the network.
@@ -129,7 +131,7 @@ impl Trial {
     }
 }
 
-/// How thoroughly the dependencies of a forecast are tested.
+/// How thoroughly a forecast of a site's loss or move tests the preconditions for failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effort {

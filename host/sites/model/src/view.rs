@@ -91,7 +91,7 @@ pub struct Readiness {
 pub struct Evacuation {
     /// The evacuated site.
     pub site: String,
-    /// The site that was named to take over.
+    /// The site that was chosen to take over from the evacuated site, if the evacuation names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// The id of the plan that took the site out of service.

@@ -87,7 +87,8 @@ impl Alarms {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
-            // Ignore a pause far beyond the maximum: it means that the clock was set back.
+            // Ignore an alarm's pause before its next delivery if it ends far later than the maximum allows: that means
+            // the clock was set back.
             let is_pausing =
                 (1..=2 * PAUSE_MAX_MS).contains(&alarm.not_before_ms.saturating_sub(now_ms));
             (!is_pausing).then(|| Alert::new(state, alarm.condition.clone()))

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::webhook::WebhookFormat;
 
-/// How many characters of an unknown answer are shown.
+/// How many characters of an unrecognised response from a webhook's service are quoted in the error message.
 const SHOWN: usize = 200;
 
 /// DingTalk's temporary errors: busy (-1), and three codes for too many messages (the limit is 20 a minute).
@@ -41,7 +41,7 @@ pub(crate) fn judge(
         WebhookFormat::Dingtalk => {
             judge_code(body, &["errcode"], "errmsg", &DINGTALK_TRANSIENT, mask)
         }
-        // Bots returned `StatusCode` before 2022, and some still do.
+        // Feishu's bots returned their result code in the field `StatusCode` before 2022, and some still do.
         WebhookFormat::Feishu => {
             judge_code(body, &["code", "StatusCode"], "msg", &FEISHU_TRANSIENT, mask)
         }

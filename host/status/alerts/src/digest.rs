@@ -22,14 +22,14 @@ pub(crate) enum Grouping {
 }
 
 impl Grouping {
-    /// The grouping for a service that accepts texts of `text_bytes` bytes. A quarter is left for the rest of the
-    /// template.
+    /// Returns how to group alarms into one message for a notification service that accepts texts of `text_bytes`
+    /// bytes. A quarter of that size is left for the rest of the message template.
     pub(crate) fn within(text_bytes: usize) -> Self {
         Self::Together(LONGEST.min(text_bytes / 4 * 3))
     }
 }
 
-/// A message to send, and the alarms that it stands for.
+/// A message to send to a webhook, and the alarms that it reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
     /// The message to send.

@@ -16,7 +16,7 @@ pub struct WebhookError {
 }
 
 impl WebhookError {
-    /// The field at this path is wrong.
+    /// Creates an error which says that the webhook's field at the path `at` is invalid.
     pub fn new(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self { at: at.into(), message: message.into() }
     }

@@ -143,7 +143,7 @@ pub(crate) async fn send(
 
     let encryption = match (server.is_wrapped, webhook.allow_private && login.is_none()) {
         (true, _) => Encryption::AtOnce,
-        // A private relay may lack TLS, so it is optional there, unless a password would be sent.
+        // A mail relay on a private network may lack TLS, so TLS is optional for it, unless a password would be sent.
         (false, true) => Encryption::IfOffered,
         (false, false) => Encryption::Required,
     };

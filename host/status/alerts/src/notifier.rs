@@ -60,7 +60,7 @@ impl BoundNotifier {
         &self.service
     }
 
-    /// The messages for these alarms, at most `room` of them.
+    /// Groups the due alarms into messages for the notifier plugin, and returns at most `room` messages.
     pub fn digests(&self, due: Vec<Alert>, room: usize) -> Vec<Digest> {
         let grouping = match self.service.grouped {
             true => Grouping::within(self.max_text_bytes()),

@@ -13,7 +13,7 @@ use crate::notifier::BoundNotifier;
 /// when it is out of date.
 type Bound = HashMap<String, ([u8; 32], Arc<BoundNotifier>)>;
 
-/// The notifiers of this member.
+/// This member's notifier plugins, which deliver the messages of webhooks.
 #[derive(Default)]
 pub(crate) struct Notifiers {
     pub(crate) plugins: Option<Plugins>,

@@ -6,15 +6,17 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-/// DingTalk, "custom robot security settings": the text is timestamp, new line and secret, and the key is the
-/// secret. `timestamp` is in milliseconds, and must be within an hour of DingTalk's clock.
+/// Computes the signature of a DingTalk message, as in DingTalk's "custom robot security settings": the signed text is
+/// the timestamp, a newline and the secret, and the HMAC key is the secret. `timestamp` is in milliseconds, and must be
+/// within an hour of DingTalk's clock.
 pub(crate) fn dingtalk(timestamp_ms: u64, secret: &str) -> String {
     let text = format!("{timestamp_ms}\n{secret}");
     BASE64.encode(hmac_sha256(secret.as_bytes(), text.as_bytes()))
 }
 
-/// Feishu, "custom bot usage guide": the key is timestamp, new line and secret, and the text is empty.
-/// `timestamp` is in seconds, and must be within an hour of Feishu's clock.
+/// Computes the signature of a Feishu message, as in Feishu's "custom bot usage guide": the HMAC key is the timestamp,
+/// a newline and the secret, and the signed text is empty. `timestamp` is in seconds, and must be within an hour of
+/// Feishu's clock.
 pub(crate) fn feishu(timestamp_s: u64, secret: &str) -> String {
     let key = format!("{timestamp_s}\n{secret}");
     BASE64.encode(hmac_sha256(key.as_bytes(), b""))

@@ -24,7 +24,7 @@ const PLACEHOLDERS: [&str; 10] = [
 pub enum Template {
     /// The text of the message.
     Text(String),
-    /// The whole body.
+    /// A template for the whole JSON body of the webhook's request.
     Body(Map<String, Value>),
 }
 

@@ -113,7 +113,7 @@ pub struct WebhookView {
     pub client_key: Option<String>,
 }
 
-/// A webhook, as a request gives it.
+/// The definition of a webhook, as a client sends it in an API request.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSpec {

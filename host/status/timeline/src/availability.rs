@@ -16,7 +16,7 @@ const MAX_CHANGES: usize = 250;
 const MAX_GAPS: usize = 500;
 /// An outage counts as continuing through a break in monitoring, such as an election, of up to this many milliseconds.
 pub const SHORT_GAP_MS: u64 = 30_000;
-/// How many outages an answer lists.
+/// The maximum number of outages that an availability report lists.
 const LISTED: usize = 20;
 
 /// The kinds of thing whose availability is tracked.
@@ -196,7 +196,7 @@ impl Gaps {
     }
 }
 
-/// How much of a period was spent in each state.
+/// How long a service, site, ISP line or shard was up, down or in another state during a period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AvailabilityShares")]
 pub struct Shares {

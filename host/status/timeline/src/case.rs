@@ -73,7 +73,7 @@ pub struct Case {
     /// Whether the incident affects clients, or Portolan has acted on it.
     pub(crate) is_urgent: bool,
     pub(crate) changed_ms: u64,
-    /// When a failure has last ended.
+    /// When one of the incident's failures last ended, in milliseconds since 1970.
     pub(crate) recovered_ms: u64,
     /// For each move of a DNS line: when it was last logged in the incident, and for how many services. If more
     /// services make the same move soon afterwards, that log entry's count is raised instead of adding another entry.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The longest text of an entry, or of a step of an incident. Bytes.
 const MAX_TEXT: usize = 1_000;
 
-/// What an entry is about.
+/// What a timeline entry is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "TimelineKind")]
@@ -25,11 +25,11 @@ pub enum EntryKind {
     Record,
     /// The timeline entry is about a Redis cluster, a replica set or a plugin-managed resource.
     Database,
-    /// The group and its members.
+    /// The timeline entry is about the Raft group or one of its members.
     Member,
     /// Evacuations and returns of sites, and the risks that forecasts find for sites.
     Plan,
-    /// Plugins.
+    /// The timeline entry is about a plugin.
     Plugin,
     /// Webhooks.
     Webhook,

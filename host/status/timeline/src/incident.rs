@@ -1,4 +1,4 @@
-//! An incident, as people read it.
+//! An incident (failures with one cause), in the form in which it is shown to operators.
 
 use portolan_types::{Joined as _, Message, Severity, TroubleKind, message};
 use schemars::JsonSchema;
@@ -38,7 +38,7 @@ pub struct Incident {
     /// asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answered_ms: Option<u64>,
-    /// When the TTL of the last old answer ends.
+    /// When the last outdated DNS answer expires from resolver caches, according to its TTL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_ms: Option<u64>,
     /// When the last of the affected shards took writes again.
@@ -71,7 +71,7 @@ pub struct IncidentStep {
     pub text: Message,
 }
 
-/// The kind of a step.
+/// The kind of an entry in an incident's log, such as a failure or an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "IncidentStepKind")]
@@ -90,8 +90,8 @@ pub enum StepKind {
     Later(portolan_types::LaterWord),
 }
 
-/// The incident's entry about possibly lost writes, for a failover of a cluster or a site resource in which the former
-/// master has not handed over.
+/// The message in an incident that says writes may have been lost. It is used when a cluster or a site resource (such
+/// as a database) fails over without an orderly handover by the former master.
 pub(crate) fn may_have_lost(name: &str) -> Message {
     message!("incident-may-have-lost", "{name} may have lost writes that had not been replicated")
 }

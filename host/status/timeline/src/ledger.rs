@@ -161,8 +161,8 @@ impl Ledger {
         std::mem::replace(&mut self.head.members, members)
     }
 
-    /// The position up to which the journal at `key` has been copied into the timeline. None if it was not, or has been
-    /// created anew since.
+    /// The position up to which the event journal at `key` has been copied into the timeline. `None` if nothing was
+    /// copied yet, or if the journal has been deleted and created again since.
     pub fn copied(&self, space: Space, key: &str, created: Revision) -> Option<u64> {
         let copied = load::<Copied>(&self.state, &keys::copied(space, key))?;
         (copied.created == created).then_some(copied.position)

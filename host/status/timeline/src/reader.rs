@@ -23,7 +23,7 @@ use crate::ledger::{Head, OpenTrouble, load};
 /// Services, sites, lines and shards are ranked by their downtime in this many days.
 const RANKED_DAYS: u64 = 30;
 
-/// Which entries are wanted.
+/// The criteria that select entries of the timeline.
 pub struct EntryFilter {
     pub since_ms: u64,
     pub until_ms: u64,
@@ -56,7 +56,7 @@ impl EntryFilter {
     }
 }
 
-/// The last entries that match.
+/// One page of the timeline: the most recent entries that match the query.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct TimelinePage {
     /// The entries, oldest first.
@@ -66,7 +66,7 @@ pub struct TimelinePage {
     pub earlier: Option<String>,
 }
 
-/// The last incidents.
+/// One page of the list of incidents, newest first.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentPage {
     /// The incidents, newest first, without their steps.

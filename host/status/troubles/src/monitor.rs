@@ -177,7 +177,7 @@ impl StatusMonitor {
                     Some(monitor) => Some(Report::own(&monitor.domains).await),
                     None => None,
                 };
-                // Plain data: serde_json cannot fail on it.
+                // Serializing the report cannot fail, because it contains only plain data.
                 portolan_types::messages::json::answer(&report)
             }
         });

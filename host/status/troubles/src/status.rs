@@ -43,7 +43,7 @@ pub struct Status {
     pub clusters: Option<BTreeMap<String, ClusterView>>,
     /// The latest DNS steering events, which concern sites and ISP lines.
     pub events: Option<Vec<SteeringEvent>>,
-    /// The members whose outage is expected, for the metrics.
+    /// The members at an evacuated site, whose outage is expected. Used for the metrics.
     #[serde(skip)]
     pub(crate) evacuated_members: BTreeSet<MemberId>,
 }
@@ -52,7 +52,7 @@ pub struct Status {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Group")]
 pub struct GroupStatus {
-    /// The member that answers.
+    /// The member that answered the status request.
     pub asked: MemberId,
     /// The leader, if one is known.
     pub leader: Option<MemberId>,

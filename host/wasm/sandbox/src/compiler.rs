@@ -36,7 +36,8 @@ const REFUSED: u8 = b'-';
 /// The request that the parent sends to the compiler process.
 #[derive(Serialize, Deserialize)]
 struct Job {
-    /// The length of the component that follows.
+    /// The length in bytes of the WebAssembly component that is sent to the compiler process after this job
+    /// description.
     component_bytes: usize,
     /// The memory limit of a plugin ([`SandboxOptions::memory_bytes`]). It is the only sandbox option that affects the
     /// compiled machine code.

@@ -205,7 +205,7 @@ impl DnsPlugin {
     }
 }
 
-/// Accepts any value.
+/// A validator for a plugin's answer that accepts any value without checking it.
 fn any<T>(answer: Answer<T>, _denial: Option<&Message>) -> Result<T, Rejection> {
     Ok(answer?)
 }
@@ -222,7 +222,7 @@ fn checked<T>(
     }
 }
 
-/// Accepts one result for each of `count` items.
+/// Returns a function that checks that a plugin's answer has exactly one result for each of `count` items.
 fn one_each<T>(
     count: usize,
 ) -> impl FnOnce(Answers<T>, Option<&Message>) -> Result<Each<T>, Rejection> {

@@ -17,7 +17,7 @@ pub enum LoadError {
     #[error("cannot read {path}: {reason}")]
     #[message("plugin-cannot-read")]
     Read {
-        /// The file.
+        /// The path of the plugin file that cannot be read.
         path: String,
         /// The operating system's error.
         reason: Message,
@@ -28,7 +28,7 @@ pub enum LoadError {
     TooLarge {
         /// The component's size in bytes.
         size: usize,
-        /// The limit in bytes.
+        /// The largest allowed size of a plugin component, in bytes.
         limit: usize,
     },
     /// The file is not a WebAssembly component.
@@ -132,7 +132,7 @@ pub enum SetupError {
     #[error("cannot use {path} as the plugin directory: {reason}")]
     #[message("plugin-cannot-use-directory")]
     Directory {
-        /// The directory.
+        /// The path of the directory that cannot be used.
         path: String,
         reason: Message,
     },

@@ -5,7 +5,8 @@ use std::{collections::HashMap, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// At most `ENTRIES` entries, each with at most `BYTES` in key and value.
+/// A map of strings whose entries expire. It holds at most `ENTRIES` entries, each with at most `BYTES` bytes in key
+/// and value.
 #[derive(Default)]
 pub(crate) struct Expiring<const ENTRIES: usize, const BYTES: usize>(
     Mutex<HashMap<String, (String, Instant)>>,

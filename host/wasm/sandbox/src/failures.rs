@@ -17,7 +17,7 @@ pub(crate) struct Failures(Mutex<BTreeMap<&'static str, LastFailure>>);
 /// result. Errors that the provider returns do not count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LastFailure {
-    /// The function of the plugin's interface.
+    /// The name of the plugin function whose call failed.
     pub function: Cow<'static, str>,
     /// The name of the binding (the plugin's configured use, such as a DNS account) that the call was for.
     pub binding: String,

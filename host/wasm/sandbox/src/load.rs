@@ -67,7 +67,7 @@ impl Sandbox {
         self.cache.iter().flat_map(|it| it.files()).flatten().map(|it| it.2).collect()
     }
 
-    /// Reads a component and checks it.
+    /// Reads a plugin's WebAssembly component, checks its size, and inspects it without compiling it.
     pub(crate) async fn check(
         self: &Arc<Self>,
         read: impl FnOnce() -> Result<Vec<u8>, LoadError> + Send + 'static,

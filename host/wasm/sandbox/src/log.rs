@@ -22,7 +22,7 @@ use crate::{CallSite, Limits, wit::portolan::plugin::log::Level};
 /// A line without a line break is logged in pieces of this many bytes.
 const LONGEST_LINE: usize = 4096;
 
-/// The log of one call.
+/// The log output of one plugin call.
 pub(crate) struct CallLog {
     at: CallSite,
     journal: Arc<Journal>,
@@ -110,7 +110,7 @@ impl CallLog {
         }
     }
 
-    /// Logs the current line of a stream, or what is left of it.
+    /// Logs the buffered part of the current line on a plugin's stdout or stderr, and empties the buffer.
     fn log_rest(&self, stream: &mut Stream) {
         let rest = std::mem::take(&mut stream.rest);
         let text = printable(&String::from_utf8_lossy(&rest));

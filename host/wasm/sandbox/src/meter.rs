@@ -35,7 +35,7 @@ pub(crate) async fn metered<T>(
     .await
 }
 
-/// Why the meter ended a call.
+/// Which resource limit a plugin call exceeded, so that the sandbox ended it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub(crate) enum Interruption {
     #[error("used too much memory")]
@@ -65,7 +65,7 @@ impl Meter {
     }
 
     fn end(&mut self, why: Interruption) -> wasmtime::Error {
-        // Keep the first reason: later ones are its consequences.
+        // Keep the first reason for interrupting the plugin call, because later ones are its consequences.
         self.ended.get_or_insert(why);
         why.into()
     }

@@ -126,8 +126,8 @@ impl From<Failure> for Rejection {
             Failure::Transient(text) | NoResponse(HttpError::NotSent(text)) => {
                 ProviderError::Transient(Message::verbatim(quoted(&text)))
             }
-            // Treat the delivery as unknown if the request hit a sandbox limit: the limit may have been hit while the
-            // response was arriving.
+            // If the request hit a sandbox limit, it is unknown whether the message was delivered: the limit may have
+            // been hit while the response was already arriving.
             Failure::UnknownOutcome(text)
             | NoResponse(HttpError::Limit(text) | HttpError::Interrupted(text)) => {
                 ProviderError::UnknownOutcome(Message::verbatim(quoted(&text)))

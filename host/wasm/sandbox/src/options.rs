@@ -31,7 +31,8 @@ pub struct SandboxOptions {
     pub received_bytes: usize,
     /// Per call: bytes of the result.
     pub result_bytes: usize,
-    /// Per `apply`: how long pending changes are polled. Milliseconds.
+    /// Per `apply` call of a DNS plugin: how long to poll for record changes that the provider has not finished yet.
+    /// Milliseconds.
     pub pending_ms: u64,
     /// Per request: time until the whole response, or the whole zone, has arrived. Milliseconds.
     pub request_ms: u64,
@@ -48,9 +49,9 @@ pub struct SandboxOptions {
     /// Per call: lines of log output, including stdout and stderr. Further lines are dropped and
     /// counted.
     pub log_lines: u32,
-    /// Per call: bytes of log output.
+    /// The most bytes of log output that one plugin call may write.
     pub log_bytes: usize,
-    /// Per daemon: calls at the same time.
+    /// The maximum number of concurrent calls of all plugins in this daemon together.
     pub concurrency: usize,
     /// Per plugin: the maximum number of concurrent calls, so that one plugin cannot use up the daemon's limit. One
     /// binding, such as a DNS account, may use at most three quarters of this number.

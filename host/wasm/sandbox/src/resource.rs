@@ -43,7 +43,7 @@ const MAX_TEXT_BYTES: usize = 500;
 #[derive(Clone)]
 pub struct ResourcePlugin(BoundPlugin);
 
-/// Why a call has no result.
+/// Why a call to a site resource's plugin failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ResourceError {
     /// A retry would fail too.

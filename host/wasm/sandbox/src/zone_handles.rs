@@ -13,7 +13,8 @@ const KEPT_FOR: Duration = Duration::from_secs(300);
 /// The maximum length, in bytes, of the identifier that a plugin returns for a DNS zone.
 const LONGEST: usize = 1024;
 
-/// The handles of zones, by name.
+/// A cache of zone handles by zone name. A handle is what a plugin needs to address a zone at its provider, such as the
+/// zone's id.
 #[derive(Default)]
 pub(crate) struct ZoneHandles(Expiring<20_000, { LONGEST + 255 }>);
 
@@ -50,7 +51,7 @@ impl ZoneHandles {
     }
 }
 
-/// Rejects a handle that is too long.
+/// Rejects a zone handle (the provider's id for a zone) that is too long.
 pub(crate) fn check(handle: &str) -> Result<(), String> {
     match handle.len() {
         ..=LONGEST => Ok(()),

@@ -69,7 +69,7 @@ impl RestoredPlugins {
         restored
     }
 
-    /// Writes the components into a data directory.
+    /// Writes the plugins' WebAssembly components from a backup into a data directory.
     pub fn write(&self, data: &Path) -> Result<(), PluginsError> {
         let store = ComponentStore::new(component_dir(data));
         self.packages.iter().try_for_each(|(digest, package)| store.write(*digest, package))

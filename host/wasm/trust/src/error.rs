@@ -62,7 +62,7 @@ pub enum PluginsError {
     #[error("this plugin can be installed once all members run this version")]
     #[message("plugin-can-installed-once-all-members")]
     Upgrading,
-    /// Only a minority of the voters has the component.
+    /// Only a minority of the Raft voters has the plugin's WebAssembly file.
     #[error("only a minority of the voters has the component now, so nothing was changed: {holders}", holders = holders(.0))]
     #[message("plugin-only-minority-voters-component-now")]
     Minority(Vec<Holder>),

@@ -14,7 +14,7 @@ use crate::{BrokenUser, Trusted};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Held")]
 pub struct VersionDiff {
-    /// The version that runs.
+    /// The plugin version that is currently running.
     pub from: String,
     /// The new version.
     pub to: String,

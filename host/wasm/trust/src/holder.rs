@@ -23,7 +23,7 @@ pub(crate) fn list(holders: &[Holder]) -> Message {
     missing.collect::<Vec<_>>().joined("; ")
 }
 
-/// Whether more than half of the voters have a component.
+/// Whether more than half of the Raft voters have a copy of a plugin's WebAssembly component.
 pub(crate) fn is_majority(voters: &[MemberId], holders: &[Holder]) -> bool {
     let has_it = |voter: &&MemberId| {
         let mut holders = holders.iter();

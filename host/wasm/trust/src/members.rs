@@ -67,7 +67,7 @@ impl PluginTrust {
                     ))),
                 };
                 let reason = stored.err().map(|error| error.to_string());
-                // Plain data: serde_json cannot fail on it.
+                // Serializing the answer cannot fail, because it is only an optional string.
                 portolan_types::messages::json::answer(&reason)
             }
         });
@@ -141,7 +141,8 @@ impl PluginTrust {
         let refusal = match self.own(digest).await {
             Ok(Some(package)) => return Ok(package),
             Ok(None) => None,
-            // The local copy was refused, but another member may have one with an acceptable signature.
+            // The local copy of the plugin was refused, but another member may have a copy with an acceptable
+            // signature.
             Err(PluginsError::Component(refusal)) => Some(refusal),
             Err(error) => return Err(error),
         };

@@ -33,7 +33,7 @@ pub enum TrustMode {
     /// and changes it when an operator accepts another one.
     #[default]
     Accepted,
-    /// The file in the plugin directory decides.
+    /// The version in the plugin directory runs without an operator having to accept it.
     Directory,
 }
 

@@ -75,7 +75,7 @@ impl CredentialAsk {
         }
     }
 
-    /// Validates the declaration: its name, its uses and its token.
+    /// Validates a plugin's declaration of a credential: its name, its uses and its token.
     ///
     /// # Errors
     /// If the declaration is invalid. The message is for the plugin's author.

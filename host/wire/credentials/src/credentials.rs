@@ -179,8 +179,9 @@ impl Credentials {
         let mut learned = self.learned.lock();
         if !learned.tokens.has_had(name, value) {
             let mask = learned.mask(&self.given);
-            // For this check, replace the secrets in the response with a digit, which keeps JSON valid whether the
-            // secret is in a string or a number.
+            // To check that the new token contains no secret, extract it again from a copy of the response in which
+            // each secret is replaced with a digit. A digit keeps JSON valid whether the secret is in a string or a
+            // number.
             let without_secrets = token.find(headers, body, |bytes| mask.replace(bytes, "1"));
             let is_untouched = without_secrets.is_some_and(|it| *it == value);
             if !is_untouched || mask.covers(value.as_bytes()) {

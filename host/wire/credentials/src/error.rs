@@ -10,7 +10,7 @@ pub enum CredentialError {
     /// The manifest does not declare the credential.
     #[error("asked for the credential `{0}`, which its manifest does not declare")]
     Undeclared(String),
-    /// The manifest does not declare this use.
+    /// The plugin asked to use a credential in a way that its manifest does not declare.
     #[error(
         "asked for the credential `{0}` with the use `{1}`, which is not among its `uses` in the manifest"
     )]

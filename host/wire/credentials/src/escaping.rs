@@ -8,7 +8,7 @@ use std::io::BufRead as _;
 use std::iter;
 use std::ops::Range;
 
-/// A family of escapes.
+/// A scheme for escaping characters in text, such as percent-encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Escaping {
     /// The percent-encoding of URLs and forms (RFC 3986, 2.1).
@@ -19,7 +19,7 @@ pub(crate) enum Escaping {
     Entity,
 }
 
-/// What an escape stands for.
+/// The byte or character that an escape sequence, such as `%2f` or `&amp;`, stands for.
 #[derive(Clone, Copy)]
 enum Meaning {
     Byte(u8),
@@ -64,7 +64,7 @@ impl Escaping {
     /// order, and must not overlap.
     pub(crate) fn trace_back(self, text: &[u8], spans: &mut [Range<usize>]) {
         let mut escapes = self.escapes(text).peekable();
-        // How many bytes longer the escapes so far are than the characters that they stand for.
+        // How many bytes longer the original text is than the unescaped text, up to the current position.
         let mut shift = 0;
         for span in spans {
             for at in [&mut span.start, &mut span.end] {
@@ -119,7 +119,7 @@ impl Meaning {
 
 /// Whether a text ends within an escape, so that a reader would take the following bytes for the rest of that escape.
 pub(crate) fn ends_within_escape(text: &[u8]) -> bool {
-    // The text before the last `count` bytes, if these are hexadecimal digits.
+    // Returns the text without its last `count` bytes, provided that those bytes are hexadecimal digits.
     let before_digits = |count: usize| {
         let (before, digits) = text.split_at(text.len().checked_sub(count)?);
         digits.iter().all(u8::is_ascii_hexdigit).then_some(before)

@@ -27,10 +27,11 @@ pub struct Mask {
     passes: Vec<Pass>,
 }
 
-/// One search pass of a mask, for one group of secrets.
+/// One pass over the data that searches for a group of secrets in order to mask them.
 struct Pass {
     patterns: AhoCorasick,
-    /// The patterns from this index on are [`Forms::excerpts`].
+    /// The index of the first pattern that matches only an excerpt of a secret ([`Forms::excerpts`]). The patterns
+    /// before it match whole secrets.
     first_excerpt: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Texts with credentials in them.
+//! Texts that a plugin builds from its own bytes and from credentials that the host fills in.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -11,7 +11,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 /// A piece of a text that a plugin builds: its own bytes, or a credential that the host fills in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// The plugin's own bytes.
+    /// Literal bytes that the plugin supplies itself, as opposed to a credential.
     Plain(Vec<u8>),
     /// The value of the credential of this name.
     Secret(String, Encoding),
@@ -19,10 +19,10 @@ pub enum Part {
     BasicPair([Word; 2]),
 }
 
-/// A user name or a password.
+/// A user name or a password, given either as the plugin's own text or as the name of a credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Word {
-    /// The plugin's own text.
+    /// Literal text that the plugin supplies, as opposed to a credential's value.
     Text(String),
     /// The value of the credential of this name.
     Credential(String),

@@ -51,7 +51,7 @@ pub enum Algorithm {
 pub struct HmacChain {
     /// The hash function of every step.
     pub hash: Hash,
-    /// The key of the first step.
+    /// The key of the first HMAC in the chain.
     pub key: Vec<Part>,
     /// The message of each step, and the encoding of its result.
     pub steps: Vec<(Vec<Part>, Encoding)>,

@@ -34,13 +34,13 @@ pub struct TokenAsk {
     pub seconds: u32,
 }
 
-/// A place in a response.
+/// Where a token is found in an HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Place {
     /// The string at this JSON pointer (RFC 6901) in the body.
     Json(String),
-    /// The value of this header.
+    /// The token is the value of the response header with this name.
     Header(String),
     /// The value that `set-cookie` gives to this cookie.
     Cookie(String),

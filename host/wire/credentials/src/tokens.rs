@@ -57,7 +57,7 @@ impl Tokens {
         }
     }
 
-    /// All values that are to be masked, with their names.
+    /// The current and the replaced token values, each with its name. All of them are secrets that must be masked.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&String, &SecretString)> {
         let current = self.current.iter().map(|(name, it)| (name, &it.value));
         current.chain(self.replaced.iter().map(|(name, value)| (name, value)))

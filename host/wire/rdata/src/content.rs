@@ -1,4 +1,4 @@
-//! A whole record content, as text and as octets.
+//! Converts the complete data (RDATA) of a DNS record between its text form and its wire format.
 
 use crate::field::{Names, Size, wrong};
 use crate::name;
@@ -9,7 +9,7 @@ use crate::types::{self, COMMON, Rtype};
 /// The most octets of a record (RFC 1035 §3.2.1).
 const MAX_DATA: usize = u16::MAX as usize;
 
-/// The prefix of a content in the generic form, which is written as hexadecimal octets (RFC 3597 §5).
+/// The prefix that marks record data in the generic form, which is written as hexadecimal octets (RFC 3597 §5).
 const OCTETS: &str = "\\#";
 
 /// Accepts names as they are written, with or without the trailing dot.
@@ -27,7 +27,7 @@ pub fn canonical(rtype: &str, text: &str, names: &Names<'_>) -> Result<String, S
     decode(rtype, &data).ok_or_else(|| format!("`{text}` is not what {rtype} records hold"))
 }
 
-/// The octets of a content, or a sentence that says what is wrong with it.
+/// Encodes a record's data from text to wire format. The error is a sentence that says what is wrong with the text.
 pub fn encode(rtype: &str, text: &str, names: &Names<'_>) -> Result<Vec<u8>, String> {
     let text = text.trim_ascii();
     match (text.strip_prefix(OCTETS), types::known(rtype)) {
@@ -75,7 +75,7 @@ pub fn decode(rtype: &str, data: &[u8]) -> Option<String> {
     show(rtype, data, "")
 }
 
-/// A content with the trailing dots that many APIs want on host names.
+/// Returns a record's content with a trailing dot on each host name, as many DNS APIs require.
 pub fn with_dots(rtype: &str, content: &str) -> String {
     let data = encode(rtype, content, &as_written).ok();
     let shown = data.and_then(|data| show(rtype, &data, "."));
@@ -95,7 +95,7 @@ fn show(rtype: &str, data: &[u8], dot: &str) -> Option<String> {
     Some(text)
 }
 
-/// The data of a known type as text.
+/// Converts the wire-format data (RDATA) of a record of a known type to text. `None` if the data cannot be decoded.
 fn told(rtype: &Rtype, mut data: &[u8], dot: &str) -> Option<String> {
     let mut text = String::new();
     for field in rtype.fields {
@@ -132,7 +132,8 @@ pub mod common {
         }
     }
 
-    /// As [`with_dots`](super::with_dots); contents of other types stay as they are.
+    /// Like [`with_dots`](super::with_dots), but only for the common record types. The content of any other type is
+    /// returned unchanged.
     pub fn with_dots(rtype: &str, content: &str) -> String {
         let shown = known(rtype).and_then(|known| {
             let data = fields(known, content, &as_written).ok()?;

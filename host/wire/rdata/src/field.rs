@@ -1,5 +1,5 @@
-//! The fields of contents: parsed from text, encoded as octets, and decoded to text again. This module has
-//! the fields of the common types, and the parts that all fields are made of.
+//! The fields of DNS record data: parsed from text, encoded as octets, and decoded to text again. This module has the
+//! fields of the common record types, and the building blocks that all fields are made of.
 //!
 //! A field is a pair of functions, so that a WebAssembly component that needs only the common record types contains
 //! only their code.
@@ -20,11 +20,11 @@ pub type Names<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 /// A function that parses a field from the next words, and appends its octets. Its error is worded to follow the
 /// field's name.
 type Encode = fn(&mut Words<'_>, &Names<'_>, &mut Vec<u8>) -> Result<(), String>;
-/// A function that consumes a field's octets from the front of the data, and appends its text; `None` if they are
-/// malformed. The last argument is appended to a name.
+/// A function that consumes a field's octets from the front of the record data, and appends the field's text to a
+/// string; `None` if the octets are malformed. The last argument is a suffix for domain names, such as the final dot.
 type Decode = fn(&mut &[u8], &mut String, &str) -> Option<()>;
 
-/// One field of a content.
+/// How one field of a DNS record's data is encoded and decoded, and its size.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Field {
     pub(crate) encode: Encode,
@@ -38,7 +38,7 @@ pub(crate) enum Size {
     Octets(usize),
     /// A character-string, whose first octet is its length.
     String,
-    /// A name, which may point to another part of the message.
+    /// The field is a domain name, which may end in a compression pointer to another part of the DNS message.
     Name,
     /// The field's length need not be known, because the field takes the rest of the data or no compressed name can
     /// follow it.

@@ -62,7 +62,7 @@ pub fn decode(message: &[u8], start: usize) -> Option<(Vec<u8>, usize)> {
         if length & POINTER == POINTER {
             let low = *message.get(at + 1)?;
             let target = usize::from(length & !POINTER) << 8 | usize::from(low);
-            // Pointers may only point backwards, so that there is no loop.
+            // A DNS name compression pointer may only point backwards, so that pointers cannot form a loop.
             if target >= begin {
                 return None;
             }

@@ -7,7 +7,7 @@ pub(crate) fn take<const N: usize>(data: &mut &[u8]) -> Option<[u8; N]> {
     Some(*taken)
 }
 
-/// Removes the character-string at the front.
+/// Removes one length-prefixed DNS character-string from the front of `data`, and returns its content.
 pub(crate) fn string<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
     let [length] = take(data)?;
     let (string, after) = data.split_at_checked(length.into())?;

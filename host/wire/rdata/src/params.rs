@@ -58,7 +58,7 @@ pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), St
     Ok(())
 }
 
-/// The first mandatory key that is missing (RFC 9460 §8).
+/// The first key that the `mandatory` parameter of an SVCB or HTTPS record lists but the record lacks (RFC 9460 §8).
 fn missing(mandatory: &[u8], keys: &[u16]) -> Option<u16> {
     let mut wanted = mandatory.chunks_exact(2).map(|key| u16::from_be_bytes([key[0], key[1]]));
     wanted.find(|key| *key == MANDATORY || !keys.contains(key))

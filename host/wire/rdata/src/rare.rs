@@ -1,4 +1,4 @@
-//! The fields that only less common types have.
+//! Encodes and decodes the record data fields that only the less common DNS record types have.
 
 use crate::field::{Field, Size, decode_u8, decode_u16, missing, next, number, push_number, wrong};
 use crate::octets::{push_string, string, take};
@@ -16,7 +16,7 @@ pub(crate) const U32: Field = Field {
     },
     size: Size::Octets(4),
 };
-/// One character-string.
+/// A record field that holds one DNS character-string.
 pub(crate) const TEXT: Field = Field {
     encode: |words, _, data| push_string(data, &unescape(next(words)?)?),
     decode: |data, text, _| {

@@ -136,7 +136,8 @@ pub fn one_name(name: &str) -> Cow<'_, str> {
     name_in_sets(code).unwrap_or_else(|| Cow::Owned(format!("{GENERIC}{code}")))
 }
 
-/// The number of a record type in a type bitmap. A bitmap can also have types that servers generate.
+/// The type number to use in a type bitmap (as in NSEC records) for the record type `name`. It also knows the types
+/// that only servers generate, because a bitmap may list them.
 pub(crate) fn number_in_sets(name: &str) -> Option<u16> {
     let made = MADE_BY_SERVERS.iter().find(|(made, _)| *made == name);
     made.map(|(_, code)| *code).or_else(|| code(name))
@@ -159,7 +160,7 @@ pub fn is_known(name: &str) -> bool {
     known(name).is_some() || code(name).is_some()
 }
 
-/// Whether the type is named by its number.
+/// Whether a record type's name has the generic form with a number, such as `TYPE65400`.
 pub fn is_generic(name: &str) -> bool {
     number(name).is_some()
 }

@@ -49,7 +49,7 @@ pub enum Fault {
     KeyRefused(String),
 }
 
-/// A message that was received, without its signature.
+/// A received DNS message, without its TSIG signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
     /// The DNS message in wire format, without its TSIG record.
@@ -205,7 +205,7 @@ impl Dialogue {
 }
 
 impl Seal {
-    /// The state of the signature chain after a message with this MAC.
+    /// The state for verifying the next TSIG signature, which covers the previous message's MAC, `mac`.
     fn after(key: Key, mac: &[u8]) -> Self {
         let running = chained(&key, mac);
         Self { key, running, unsigned: 0 }

@@ -5,7 +5,8 @@ use crate::walk::{self, Located, number};
 /// The type number of a TSIG record.
 pub(crate) const TYPE: u16 = 250;
 const CLASS_ANY: u16 = 255;
-/// How far the two clocks may differ, in seconds, as RFC 8945, section 10, recommends.
+/// How far the clocks of a TSIG message's signer and verifier may differ, in seconds, as RFC 8945, section 10,
+/// recommends.
 pub(crate) const FUDGE: u16 = 300;
 
 /// The content of a TSIG record.

@@ -42,7 +42,7 @@ struct Server {
     first: bool,
 }
 
-/// What a server's signature contains besides the MAC.
+/// The values with which a test server builds its TSIG signature, apart from the MAC itself.
 #[derive(Clone, Copy)]
 struct Says {
     time: u64,
@@ -112,7 +112,7 @@ fn variables(says: Says) -> Vec<u8> {
     all
 }
 
-/// A message with a TSIG record at its end.
+/// Returns a copy of a DNS message with a TSIG record appended.
 fn sealed(message: &[u8], says: Says, mac: &[u8]) -> Vec<u8> {
     let mut rdata = b"\x0bhmac-sha256\x00".to_vec();
     rdata.extend(timers(says));

@@ -1,4 +1,4 @@
-//! Finds the records of a message (RFC 1035, section 4). Their content does not matter here.
+//! Locates the records in a DNS message (RFC 1035, section 4), without interpreting their data.
 
 use std::ops::Range;
 
@@ -55,13 +55,13 @@ pub(crate) fn records(message: &[u8]) -> Option<Vec<Located>> {
     (at == message.len()).then_some(records)
 }
 
-/// The 16 bits at `at`.
+/// Reads the big-endian 16-bit number at offset `at` of a DNS message.
 pub(crate) fn number(message: &[u8], at: usize) -> Option<u16> {
     let octets = message.get(at..at.checked_add(2)?)?;
     Some(u16::from_be_bytes([octets[0], octets[1]]))
 }
 
-/// The offset of what follows a name.
+/// Skips the domain name at the offset `at` of a DNS message, and returns the offset of the first byte after it.
 fn skip_name(message: &[u8], mut at: usize) -> Option<usize> {
     loop {
         match *message.get(at)? {

@@ -23,7 +23,7 @@ pub(crate) fn commented(name: &str, rtype: &str, records: &[(&str, &str)]) -> He
     }
 }
 
-/// The values of a set at the service, with their comments.
+/// The values of a record set in the Hetzner stub, each with its comment if it has one.
 pub(crate) fn records(service: &Service, name: &str, rtype: &str) -> Vec<String> {
     let rrset = service.rrset(name, rtype);
     let shown = |record: HetznerRecord| match record.comment {

@@ -108,7 +108,7 @@ impl Draft {
         }
     }
 
-    /// Records that the budget does not allow moving this range.
+    /// Records a rejected move of this slot range, with the limit of the plan's budget that prevents it.
     pub fn reject_over_budget(&mut self, map: &SlotMap, range: SlotRange, from: usize, to: usize) {
         let text = if self.moves_left == 0 {
             "the plan's budget of moves is used up".to_owned()

@@ -1,6 +1,7 @@
 //! How many slots each shard should have.
 
-/// The input to `apportion` for one shard: its weight, its slot count, and how far that may change.
+/// The input for one shard to `apportion`, which divides the slots among the shards: the shard's weight, its slot
+/// count, and how far that count may change.
 #[derive(Clone, Copy, Debug)]
 pub struct Share {
     /// The shard's weight relative to the other shards; 0 or more.
@@ -13,12 +14,12 @@ pub struct Share {
     pub takes: bool,
 }
 
-/// The number of bisection steps when searching for the level (slots per unit of weight). It exceeds the number of bits
-/// in a float.
+/// The number of bisection steps in the search for how many slots a shard gets per unit of its weight. It exceeds the
+/// number of bits in a float.
 const STEPS: usize = 200;
 
-/// Distributes the slots of all shards by weight, as far as `keep` and `takes` allow: every shard gets
-/// `level * weight`, with one level for all.
+/// Distributes the slots among all shards in proportion to their weights, except that a shard keeps at least `keep`
+/// slots, and gains none unless `takes` is set.
 ///
 /// Each result is rounded towards the shard's current slot count, so that the fewest slots move. The result is stable:
 /// it stays the same after some or all of the slots have moved.
@@ -186,7 +187,8 @@ mod tests {
             for (share, goal) in shares.iter().zip(&goals) {
                 assert!(*goal >= share.keep && (share.takes || *goal <= share.have), "{shares:?}");
             }
-            // The goals must be the same after all moves are made, and after only the first one.
+            // The target slot counts must stay the same when they are computed again, both after all moves and after
+            // moving a single slot.
             let pairs = shares.iter().zip(&goals);
             let there: Vec<Share> = pairs.map(|(share, &have)| Share { have, ..*share }).collect();
             assert_eq!(apportion(&there), goals, "{shares:?}");

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Error, Metric, Node, Role, SLOTS, Shard, SlotRange, Snapshot, runs};
 
-/// A snapshot, slot by slot, as if the moves under way had succeeded. Shards are identified by their
-/// position in [`Snapshot::shards`].
+/// A view of a cluster snapshot by slot, as if the slot migrations in progress had succeeded. Shards are identified by
+/// their position in [`Snapshot::shards`].
 pub struct SlotMap<'a> {
     snapshot: &'a Snapshot,
     owners: Vec<Option<usize>>,
@@ -37,7 +37,7 @@ pub struct Obstacle {
 }
 
 impl<'a> SlotMap<'a> {
-    /// Maps the snapshot slot by slot, or says where it contradicts itself.
+    /// Builds a per-slot map from a cluster snapshot. Fails, with the reason, if the snapshot is inconsistent.
     pub fn new(snapshot: &'a Snapshot) -> Result<Self, Error> {
         let mut map = Self {
             snapshot,

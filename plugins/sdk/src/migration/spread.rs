@@ -5,8 +5,8 @@ use super::{Draft, SlotMap, SlotRange, Why};
 /// Proposes moves until every shard has as many slots as `goals` says, or the budget is used up.
 /// `givers` are the shards that have too many, the most urgent first.
 ///
-/// A giver's slots go to the shard that lacks the most, in the longest ranges that fit. Among equally long ranges, the
-/// one that fragments the slot map least is chosen, and then the cheapest.
+/// The surplus slots of a shard in `givers` go to the shard that is furthest below its goal, in the longest ranges that
+/// fit. Among equally long ranges, the one that fragments the slot map least is chosen, and then the cheapest to move.
 pub fn spread(
     map: &mut SlotMap,
     draft: &mut Draft,
@@ -57,7 +57,7 @@ fn pick(
     let count = count.min(longest);
     let mut best: Option<(Rank, SlotRange)> = None;
     for range in movable {
-        // Take slots only from the ends of a range, because a hole in the middle would split the giver's range.
+        // Take slots only from the ends of a range, because a hole in the middle would split the source shard's range.
         let ends = [SlotRange::head, SlotRange::tail];
         for end in ends {
             let Some(range) = largest(map, draft, range, count, end) else {
@@ -72,7 +72,8 @@ fn pick(
     best.map(|(_, range)| range)
 }
 
-/// The longest range of up to `count` slots, from one end, that the budget of bytes allows.
+/// The longest range of up to `count` slots, taken from one end of `range`, whose data fits into the plan's budget of
+/// bytes to move.
 fn largest(
     map: &SlotMap,
     draft: &Draft,
@@ -100,7 +101,7 @@ fn largest(
     end(range, fits)
 }
 
-/// How well a range suits a move.
+/// How suitable a slot range is for a move from one shard to another.
 struct Rank {
     slots: usize,
     /// By how much the move increases the number of slot ranges of the two shards together.

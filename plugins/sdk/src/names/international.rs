@@ -87,7 +87,7 @@ fn write_number(encoded: &mut String, number: u32, bias: u32) {
     }
 }
 
-/// The bias after a delta (RFC 3492, 6.1).
+/// Punycode's bias adaptation function: returns the new bias after `delta` was encoded or decoded (RFC 3492, 6.1).
 fn adapted(delta: u32, handled: usize, is_first: bool) -> u32 {
     let handled = u32::try_from(handled).unwrap_or(u32::MAX);
     let mut delta = if is_first { delta / 700 } else { delta / 2 };

@@ -31,7 +31,7 @@ pub fn concerned(changes: &[Change], read: &Read<Record>) -> Result<Vec<Record>,
     sets::concerned(changes, NAMES_READ_SINGLY, read, |record| record.key.name.as_str().into())
 }
 
-/// What all changes of one call share.
+/// The DNS service, the host and the zone that all record changes of one `apply` call share.
 struct Apply<'a, R> {
     service: &'a R,
     host: &'a dyn Host,
@@ -110,7 +110,8 @@ impl<R: Records> Apply<'_, R> {
         Ok(Outcome::Applied)
     }
 
-    /// The failure of a step, made more precise if the service's refusals are vague.
+    /// Makes the error of a failed write more precise by reading the name's records, if the DNS vendor's own errors are
+    /// vague.
     fn explained(&self, failure: Failure, change: &Change, step: &Step<'_>) -> Failure {
         match failure {
             Failure::Other(

@@ -47,7 +47,7 @@ impl Step<'_> {
     }
 }
 
-/// The calls that turn the records `standing` into the set `wanted`.
+/// The API calls that turn the existing records (`standing`) into the desired record set (`wanted`).
 pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<Step<'a>> {
     let mut spare: Vec<&Record> = standing.to_vec();
     let mut to_serve = Vec::new();

@@ -43,7 +43,7 @@ impl HostedZone {
         }
     }
 
-    /// The zone of this call, for a provider whose handles come from [`Self::handle`].
+    /// Looks up the zone `name` and parses its handle. The provider must have built the handle with [`Self::handle`].
     pub fn of(provider: &impl Provider, host: &dyn Host, name: &str) -> Result<Self, Error> {
         let handle = provider.zone_handle(host, name)?;
         let mut words = handle.splitn(3, ' ');

@@ -20,7 +20,7 @@ impl Body {
         Self::default().field(name, &self.to_bytes())
     }
 
-    /// The object as it is sent.
+    /// Encodes the JSON object as the bytes of a request body.
     pub fn to_bytes(&self) -> Vec<u8> {
         [b"{", &*self.0, b"}"].concat()
     }

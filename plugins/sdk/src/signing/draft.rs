@@ -15,7 +15,8 @@ pub const SECRET: &str = "secret-access-key";
 /// The name of the credential with the session token of a temporary access key.
 pub const SESSION_TOKEN: &str = "session-token";
 
-/// A request to a JSON API, in the order and spelling that signatures want. All its headers are signed.
+/// A request to a JSON API that is yet to be signed, with its query and headers sorted and encoded as signatures
+/// require. All its headers are signed.
 #[derive(Clone, Debug)]
 pub struct Draft<'a> {
     origin: &'a str,
@@ -110,7 +111,7 @@ impl<'a> Draft<'a> {
         let key_id = Part::secret(KEY_ID, Encoding::Raw);
         let authorization = vec![before.into(), key_id, after.into()];
         let mut headers = vec![("authorization".to_owned(), authorization)];
-        // The daemon sends `host` itself.
+        // Leave out the `host` header, because the daemon adds it when it sends the request.
         let sent = self.headers.into_iter().filter(|(name, _)| *name != "host");
         headers.extend(sent.map(|(name, value)| (name.to_owned(), vec![value])));
         let request = PartsRequest {

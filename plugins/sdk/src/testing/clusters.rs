@@ -11,7 +11,7 @@ use crate::migration::{
 /// When the statistics of a [`cluster`] were taken: some day in 2023.
 pub const SAMPLED_AT_MS: u64 = 1_700_000_000_000;
 
-/// A budget that never limits a plan.
+/// A budget of slot moves that is so large that it never limits a rebalancing plan.
 pub const AMPLE: Budget = Budget { max_moves: u32::MAX, max_slots: u32::MAX, max_bytes: None };
 
 /// The slots from `first` to `last`.
@@ -196,8 +196,9 @@ pub fn budgets() -> impl Strategy<Value = Budget> {
     prop_oneof![1 => Just(AMPLE), 3 => budget]
 }
 
-/// Any cluster: up to six shards of any weight, some draining, unreachable or full; slots in few or many
-/// ranges, some unassigned; statistics of any coverage; moves under way and done; excluded slots.
+/// Generates random cluster snapshots for property tests. Each has up to six shards of any weight, some of them
+/// draining, unreachable or full. The slots lie in few or many ranges, and some are unassigned or excluded. Statistics
+/// may be incomplete, and there may be running and finished slot moves.
 pub fn snapshots() -> impl Strategy<Value = Snapshot> {
     (1..7_usize).prop_flat_map(|count| {
         let shard = (
@@ -251,7 +252,7 @@ fn statistics() -> impl Strategy<Value = SlotStatistics> {
 /// A generated shard: its weight, whether it is draining, whether its master is reachable, and its disk usage in
 /// percent.
 type AnyShard = (u32, bool, bool, Option<u64>);
-/// Values, each with the slot at which its range begins.
+/// Consecutive slot ranges, each given as its first slot and a value for the whole range.
 type Pieces<T> = Vec<(u16, T)>;
 type Marks = (Vec<SlotRange>, Vec<(SlotRange, usize)>, Vec<(SlotRange, u64, MoveOutcome)>);
 type AnyLimits = (u64, Option<u32>, Option<u32>);

@@ -18,7 +18,8 @@ fn document(lines: &str) -> Value {
     form(lines).document(&mut Places::default()).unwrap()
 }
 
-/// The field at which an error is shown: the console's own error if the form is invalid, otherwise the API's `error`.
+/// Returns the form field at which the console shows an error. The error is the console's own if the form is invalid,
+/// and otherwise the API's `error`.
 fn blamed(lines: &str, error: Value) -> Option<String> {
     let (form, mut places) = (form(lines), Places::default());
     let of_api = Failure::refused(StatusCode::UNPROCESSABLE_ENTITY, &json!({"error": error}));

@@ -58,7 +58,8 @@ fn normal(service: &Service) -> Fields {
     fields
 }
 
-/// Applies the limits of a role that is restricted to certain zones or clusters, as the API's route for a service does.
+/// Checks that a client whose role is restricted to certain zones or clusters may make this change to a DNS service.
+/// The API's route for a single service makes the same check.
 async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), DesiredError> {
     let Some(entry) = change.after.as_ref().or(change.before.as_ref()) else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The section for webhooks.
+//! The section of the desired state that describes webhooks.
 
 use portolan_access::Scope;
 use portolan_alerts::{WebhookSpec, WebhookView};

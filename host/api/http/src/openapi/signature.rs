@@ -20,8 +20,8 @@ pub(crate) trait Reply {
 
 impl<T> Argument for State<T> {}
 
-// These raw types add nothing to the description. For a handler that uses them, the table of routes supplies the
-// details.
+// These raw types add nothing to the OpenAPI description. For a handler that uses them, the route table describes the
+// request and the response.
 impl Argument for Request {}
 impl Argument for HeaderMap {}
 impl Argument for Uri {}

@@ -63,7 +63,8 @@ fn rewrite(schema: &mut Value) {
         match (keyword.as_str(), value) {
             ("properties", Value::Object(fields)) => fields.values_mut().for_each(rewrite),
             ("allOf" | "anyOf" | "oneOf" | "prefixItems", Value::Array(parts)) => {
-                // Leave a `null` alternative as it is: generators understand it as one of several choices.
+                // Leave a `null` alternative as it is: OpenAPI client generators understand `null` when it is one of
+                // several alternatives.
                 let parts = parts.iter_mut().filter(|it| it["type"] != "null");
                 parts.for_each(rewrite);
             }

@@ -41,7 +41,7 @@ struct GateState {
 }
 
 impl StartupGate {
-    /// A gate that is closed.
+    /// Creates a closed gate, which lets no request reach the router until `open` is called.
     pub fn new() -> Self {
         Self::default()
     }

@@ -26,7 +26,7 @@ use super::HTTP2_STREAMS;
 /// How many queued HTTP/2 requests begin to run each time their connection's future is polled.
 const TURN: usize = 32;
 
-/// The requests that have arrived, and have not begun.
+/// The queue of a connection's requests that have arrived but are not being handled yet.
 type Arrived = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 
 /// Runs the requests of one connection.
@@ -63,8 +63,8 @@ impl Multiplexer {
                 let begun = arrived.len().min(TURN + excess);
                 running.extend(arrived.drain(..begun));
             }
-            // Poll without Tokio's cooperative budget, which would make the requests beyond it return `Pending` without
-            // progress.
+            // Poll the requests without Tokio's cooperative scheduling budget. Once that budget was used up, the
+            // remaining requests would return `Pending` without making progress.
             while let Poll::Ready(Some(())) = unconstrained(running.next()).poll_unpin(cx) {}
             let ended = connection.as_mut().poll(cx);
             if !self.0.lock().is_empty() {

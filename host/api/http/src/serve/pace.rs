@@ -17,11 +17,11 @@ use crate::memory::SHORT;
 /// Long HTTP bodies take turns to transfer data. This is the most bytes that one body may transfer before it queues
 /// again.
 const SLICE: usize = 256 << 10;
-/// How many slices are granted before the pacer yields to other tasks.
+/// How many times the pacer lets an HTTP body transfer its next chunk of data before it yields to other tasks.
 const TURNS: usize = 4;
 
-/// Grants long bodies their turns to transfer a slice, in FIFO order. A turn does not have to be returned, so a stalled
-/// client delays nobody.
+/// Lets large HTTP bodies take turns in FIFO order, each transferring one slice per turn. The next turn is granted
+/// without waiting for the previous one to finish, so a stalled client delays nobody.
 #[derive(Clone)]
 pub(super) struct Pacer(mpsc::UnboundedSender<oneshot::Sender<()>>);
 

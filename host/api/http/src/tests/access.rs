@@ -264,7 +264,7 @@ DELETE …/shards/{shard}/nodes/{id}                            operator admin
 /// The path prefix that `…` abbreviates in `TABLE`.
 const CLUSTER: &str = "/api/v1/namespaces/{namespace}/clusters/{cluster}";
 
-/// A value for each parameter of a path.
+/// A sample value for each parameter that occurs in the paths of the API's routes.
 const PARAMETERS: [(&str, &str); 13] = [
     ("{number}", "1"),
     ("{name}", "nothing"),

@@ -16,7 +16,7 @@ use crate::client::error::SetupError;
 /// The prefix of a certificate fingerprint.
 const SHA256: &str = "sha256:";
 
-/// The authority that a server's certificate must come from.
+/// The certificate authority that must have issued the server's certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Authority {
     /// One of the certificates in a PEM file.

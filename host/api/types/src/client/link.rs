@@ -1,4 +1,4 @@
-//! The HTTP side: one request to one member, every failure as a [`CallError`].
+//! Sends one HTTP request to one member, and reports every failure as a [`CallError`].
 
 use std::error::Error;
 use std::io;

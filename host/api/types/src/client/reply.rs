@@ -122,7 +122,8 @@ fn remove_at(json: &mut Value, path: &[&Segment], field: &str) -> bool {
     }
 }
 
-/// Whether two values have the same fields, and are the same variants of enums with a tag.
+/// Whether two JSON values have the same fields at every level, and the same values in the fields that name an enum
+/// variant (`type` and `kind`).
 fn have_one_shape(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Object(one), Value::Object(other)) => {

@@ -24,8 +24,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Argument, Meaning, Message};
 
-/// The bytes that begin a message that is serialized with its id. They cannot occur inside a JSON string, where the
-/// quotes would be escaped.
+/// The bytes with which the JSON form of a message begins when it includes the message's translation id. They cannot
+/// occur inside a JSON string, where the quotes would be escaped.
 const MARK: &[u8] = br#"{"$message":"#;
 
 enum Form {

@@ -35,7 +35,7 @@ impl ToMessage for AddrParseError {
     }
 }
 
-/// serde's errors have only a text, so the id and the arguments are parsed out of it.
+/// serde's errors have only a text, so the translatable message's id and arguments are derived by parsing that text.
 impl ToMessage for serde_json::Error {
     fn to_message(&self) -> Message {
         let text = self.to_string();

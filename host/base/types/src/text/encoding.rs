@@ -30,7 +30,7 @@ pub(crate) fn to_unicode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
     }
 }
 
-/// Counts the zero bytes near the beginning, at even offsets (`side` 0) or at odd offsets (`side` 1).
+/// Counts the zero bytes among the first 1,024 bytes, at even offsets (`side` 0) or at odd offsets (`side` 1).
 fn zeros(bytes: &[u8], side: usize) -> usize {
     let units = bytes.as_chunks::<2>().0.iter().take(512);
     units.filter(|unit| unit[side] == 0).count()
@@ -98,7 +98,7 @@ fn from_legacy(bytes: &[u8], kind: Kind) -> io::Result<String> {
 /// Finds comments line by line. A comment marker inside quotation marks does not start one.
 struct Comments {
     markers: &'static [u8],
-    /// The quotation marks of the syntax, longest first. Triple quotes can span lines.
+    /// The quotation marks that the file's format uses, longest first. Triple quotes can span lines.
     quotes: &'static [&'static str],
     open: Option<&'static str>,
 }

@@ -3,7 +3,7 @@
 /// The kind of a text file. It determines the size limit, and where bytes that are not Unicode are tolerated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// TOML, up to 1 MiB. Comments may be in any encoding.
+    /// A configuration file in TOML, up to 1 MiB. Its comments may be in any encoding.
     Configuration,
     /// A zone file, up to 64 MiB. Comments may be in any encoding.
     Zone,

@@ -5,7 +5,7 @@ use portolan_sandbox::steering::{Candidate, Claim, Family, Health, Line, Share, 
 
 const LINES: [&str; 8] = ["default", "CT", "CU", "CMCC", "CT-gd", "OverSea", "CNEdu", "CU-bj"];
 
-/// SplitMix64.
+/// A pseudo-random number generator (SplitMix64) for generating test inputs.
 struct Dice(u64);
 
 impl Dice {

@@ -58,8 +58,8 @@ fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
         && changes.all(|(key, change)| all.get(key).is_some_and(|it| it.before == change.before))
 }
 
-/// Indexes a diff's changes by kind and name. Skips changes that affect only secrets, because the review may not have
-/// compared secrets.
+/// Indexes the changes of a desired-state diff by kind and name. Skips changes that affect only secrets, because the
+/// diff that was reviewed earlier may not have compared secrets.
 fn of_fields(diff: &StateDiff) -> HashMap<(&str, &str), &StateChange> {
     let changes = diff.changes.iter().filter(|it| it.before != it.after);
     changes.map(|it| ((&*it.kind, &*it.name), it)).collect()

@@ -120,8 +120,8 @@ async fn all_places(session: &Session) -> Result<Vec<Place>, CallError> {
     }
 }
 
-/// The namespaces and clusters that a role's permission `rules` allow to read. None if they name no cluster, or contain
-/// a wildcard that cannot be expanded without listing all clusters.
+/// The namespaces and clusters that a role's permission `rules` let a client read. `None` if the rules name no cluster,
+/// or contain a wildcard that cannot be expanded without listing all clusters.
 fn readable(rules: &[Rule]) -> Option<Vec<Place>> {
     let reads = |rule: &&Rule| rule.scope == Scope::Shards && rule.verbs.contains(&Verb::Read);
     let patterns = rules.iter().filter(reads).flat_map(|rule| &rule.only);

@@ -10,7 +10,7 @@ use super::output::done;
 use crate::pem_files::{certificates, private_key};
 use crate::{ClientError, Run, Session};
 
-/// How the members reach the nodes.
+/// The TLS flags for the connections from Portolan's members to a cluster's database nodes.
 #[derive(Debug, Args)]
 pub(super) struct NodeTlsFlags {
     /// Connect to the nodes over TLS; implied by the other TLS flags

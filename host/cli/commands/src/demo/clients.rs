@@ -52,7 +52,7 @@ impl fmt::Display for Counts {
     }
 }
 
-/// Where the requests of one client go.
+/// The site that the requests of one of the demo's clients currently reach.
 #[derive(Clone)]
 pub(crate) struct Route {
     /// The ISP line of a web client; none for the client that writes to the database.

@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 
 use crate::demo::process::this_program;
 
-/// The directory of all data and logs.
+/// The directory that holds all data and logs of the demo.
 pub(crate) struct Directory {
     path: PathBuf,
     in_use: PipeWriter,

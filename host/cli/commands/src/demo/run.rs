@@ -28,7 +28,7 @@ use crate::demo::{input, process, web};
 
 /// The pause before each command of `--play` at a terminal, so that the user can read the output.
 const TIME_TO_READ: Duration = Duration::from_secs(3);
-/// How many presses of the console's buttons may wait.
+/// How many demo commands from the web console's buttons may be queued.
 const MAX_PRESSES: usize = 4;
 
 /// The flags of `portolan demo`. The hidden flags are for the demo's own child processes.
@@ -40,7 +40,7 @@ pub struct DemoArgs {
     /// Start no Valkey or Redis, even if one is on PATH
     #[arg(long)]
     no_database: bool,
-    /// Create the temporary directory, and remove it at the end of stdin
+    /// Create the demo's temporary directory, and remove it when stdin is closed
     #[arg(long, hide = true)]
     janitor: bool,
     /// Be the web server of a site

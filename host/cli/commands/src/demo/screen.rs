@@ -54,7 +54,7 @@ impl ScreenEvent {
     }
 }
 
-/// Standard output.
+/// The demo's terminal output. A separate thread writes its lines to standard output.
 pub(crate) struct Screen {
     /// The queue of lines for the writer thread. `None` ends the thread.
     lines: UnboundedSender<Option<Inert>>,

@@ -27,7 +27,7 @@ pub enum LineCommand {
     List,
     /// Show a line source
     Show {
-        /// The source
+        /// The name of the line source
         name: String,
     },
     /// Show which ISP line a client's address belongs to, and which source decides that
@@ -45,17 +45,17 @@ pub enum LineCommand {
     },
     /// Download a line source now, and wait for the result
     Download {
-        /// The source
+        /// The name of the line source
         name: String,
     },
     /// Activate a download that was held back for review
     Accept {
-        /// The source
+        /// The line source
         name: String,
     },
     /// Discard a download that was held back for review
     Discard {
-        /// The source
+        /// The name of the line source
         name: String,
     },
     /// Delete a line source with its networks

@@ -96,7 +96,7 @@ pub enum ProviderCommand {
         /// The account
         #[arg(value_name = "NAME", value_parser = BindingName::parse)]
         name: BindingName,
-        /// The hosts
+        /// The hosts that the account's plugin may reach
         #[arg(value_name = "[https://]HOST[:PORT]|JSON", required_unless_present = "private", value_parser = host)]
         hosts: Vec<Value>,
         /// A host that may have private addresses; may be given several times

@@ -76,7 +76,7 @@ pub struct Report {
     /// The service
     #[arg(value_name = "NAME", value_parser = ServiceName::parse)]
     name: ServiceName,
-    /// The demand of each line's clients, such as CT=700,CU=250; CT=none removes one
+    /// The demand of each ISP line's clients, such as CT=700,CU=250; CT=none removes the figure for that line
     #[arg(long, value_name = "LINE=NUMBER,...", value_delimiter = ',', value_parser = of_line)]
     #[arg(required_unless_present = "load")]
     demand: Vec<(LineCode, Option<Amount>)>,

@@ -35,7 +35,7 @@ pub enum ZoneCommand {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
-        /// The account
+        /// The DNS provider account that is to serve the zone
         #[arg(value_name = "PROVIDER", value_parser = BindingName::parse)]
         provider: BindingName,
     },

@@ -31,7 +31,7 @@ pub enum AcmeCommand {
     Cleanup(Hook),
 }
 
-/// The options of the server for `httpreq`.
+/// The options of the server that handles ACME challenges for the `httpreq` DNS provider of lego.
 #[derive(Debug, Args)]
 pub struct Serve {
     /// A zone in which clients may answer challenges; can be repeated

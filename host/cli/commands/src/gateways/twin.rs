@@ -77,7 +77,7 @@ impl Twin {
         self.0.lock().unwrap()
     }
 
-    /// Sets the faults of the next writes.
+    /// Queues faults for the fake daemon to inject into the next writes.
     pub(crate) fn suffer(&self, faults: impl IntoIterator<Item = Fault>) {
         self.state().faults.extend(faults);
     }

@@ -3,7 +3,7 @@
 use portolan_api_types::kv::Item;
 use serde_json::json;
 
-/// Key and value, with a tab between them.
+/// Formats a KV item as one line of output: its key and value separated by a tab, or JSON if `as_json` is set.
 pub(super) fn line(item: &Item, as_json: bool) -> String {
     let key = printable(&item.key);
     match (&item.value, &item.value_base64) {

@@ -27,7 +27,7 @@ use crate::{ClientError, Run, Session};
 /// The pause after a request has failed.
 const AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// A lock and a command.
+/// The arguments of `portolan kv lock`: the lock to take, and the command to run while holding it.
 #[derive(Debug, Args)]
 pub struct Lock {
     /// The key that stands for the lock

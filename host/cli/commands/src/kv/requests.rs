@@ -6,7 +6,7 @@ use portolan_kv::LeaseId;
 
 use crate::{ClientError, Session};
 
-/// A transaction without comparisons.
+/// Builds the API call for a transaction that runs these steps unconditionally.
 pub(super) fn steps(then: Vec<TxnStep>) -> Call<TxnOutcome> {
     kv::transact(&Txn { then, ..Txn::default() })
 }

@@ -18,7 +18,7 @@ use crate::{ClientError, Session, input};
 /// An import sends its current transaction once it has reached this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// A line of an export.
+/// One key and its value, as a JSON line in an export of the key-value store.
 #[derive(Serialize, Deserialize)]
 struct ExportLine {
     key: String,

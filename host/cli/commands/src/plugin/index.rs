@@ -15,7 +15,7 @@ use crate::ClientError;
 use crate::plugin_index::{FILE_NAME, PluginIndex, Timestamp, entries_in};
 use crate::table::count;
 
-/// A directory to write an index of.
+/// The arguments of `portolan plugin index`, which writes an index of the plugins in a directory.
 #[derive(Debug, Args)]
 pub struct Index {
     /// The directory with the components (.wasm), also in folders below it; it gets index.json and its signature

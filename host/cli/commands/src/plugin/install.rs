@@ -18,7 +18,7 @@ use crate::{ClientError, Run, Session};
 /// How many times to upload a component if the server times out (504). The server keeps compiling it meanwhile.
 const ATTEMPTS: usize = 5;
 
-/// A component to install.
+/// The arguments of the command that installs a plugin.
 #[derive(Debug, Args)]
 pub struct Install {
     /// The component (.wasm) as a file, a URL or a registry reference; a .minisig file beside it is used as its

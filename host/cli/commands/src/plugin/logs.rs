@@ -13,7 +13,7 @@ use crate::{ClientError, Run, Session};
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// A plugin whose log to show.
+/// The arguments of the command that shows a plugin's log.
 #[derive(Debug, Args)]
 pub struct Logs {
     /// The plugin's name

@@ -10,7 +10,7 @@ use portolan_types::text::read_component;
 use super::source::{Pin, read, told};
 use crate::ClientError;
 
-/// A plugin to pull.
+/// The arguments of `portolan plugin pull`, which downloads a plugin from a web server or a registry.
 #[derive(Debug, Args)]
 pub struct Pull {
     /// The plugin's location: on a web server, or in a registry with a tag or with @sha256:…

@@ -115,7 +115,7 @@ impl Place {
         }
     }
 
-    /// The index as it is stored, and the text of its signature.
+    /// Reads the raw bytes of the plugin index from its URL or file, and the text of its signature if it has one.
     async fn read(&self) -> Result<(Vec<u8>, Option<String>), ClientError> {
         let file = match self {
             Self::Web(file) => return file.download(MAX_BYTES).await,

@@ -21,7 +21,7 @@ const ESCAPED: &AsciiSet =
 pub struct Location(String);
 
 impl Location {
-    /// The location of a relative path.
+    /// Validates a component's path, which is relative to the plugin index and must stay within the index's folder.
     pub(crate) fn of(path: &str) -> Result<Self, String> {
         let is_name = |name: &str| !["", ".", ".."].contains(&name);
         let is_odd = |c: char| c.is_control() || c == '\\';
@@ -34,7 +34,7 @@ impl Location {
         Ok(Self(path.to_owned()))
     }
 
-    /// As a path, relative to the folder of the index.
+    /// The plugin file's location as a file path, relative to the folder of the plugin index.
     pub fn path(&self) -> &Path {
         Path::new(&self.0)
     }

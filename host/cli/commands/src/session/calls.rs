@@ -112,7 +112,7 @@ impl Session {
         self.line(&format!("{value:#}"))
     }
 
-    /// One line, or several, on stdout.
+    /// Prints one or more lines of text on stdout.
     pub fn line(&self, text: &str) -> Result<(), ClientError> {
         Ok(terminal::print(text)?)
     }

@@ -16,7 +16,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Parses addresses.
+    /// Parses the addresses of the servers to connect to.
     pub(crate) fn servers<'a>(
         addresses: impl Iterator<Item = &'a str>,
     ) -> Result<Vec<Server>, ClientError> {

@@ -84,12 +84,12 @@ impl From<String> for Inert {
 }
 
 impl Inert {
-    /// One line in a colour.
+    /// Formats `text` as a single line for the terminal, in the colour of `style`.
     pub fn styled(style: &Style, text: &str) -> Self {
         Self(style.apply_to(one_line(text)).to_string())
     }
 
-    /// The parts, with a separator between them.
+    /// Joins the texts in `parts`, with `separator` between them.
     pub fn join(parts: impl IntoIterator<Item = Self>, separator: &str) -> Self {
         let parts: Vec<String> = parts.into_iter().map(|part| part.0).collect();
         Self(parts.join(&Self::from(separator).0))

@@ -33,7 +33,7 @@ pub enum SiteCommand {
         /// The site that takes over [default: for each line and shard, the next by priority]
         #[arg(long, value_name = "SITE")]
         to: Option<String>,
-        /// Move only the lines
+        /// Move only the DNS traffic (the ISP lines), not the database masters
         #[arg(long)]
         traffic_only: bool,
         #[command(flatten)]

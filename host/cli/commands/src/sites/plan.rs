@@ -99,7 +99,7 @@ pub enum PlanCommand {
 /// The arguments that name the evacuation or return plan to act on.
 #[derive(Debug, Args)]
 pub struct Selected {
-    /// The plan
+    /// The id of the site's evacuation or return plan
     id: u64,
     /// Refuse unless the plan is at the step with this number
     #[arg(long, value_name = "N")]

@@ -55,7 +55,7 @@ pub enum ResourceCommand {
     Grant {
         /// The resource
         name: String,
-        /// The hosts
+        /// The hosts that the resource's plugin may reach
         #[arg(value_name = "[https://]HOST[:PORT]|JSON", required_unless_present = "private", value_parser = host)]
         hosts: Vec<Value>,
         /// A host that may have private addresses; may be given several times

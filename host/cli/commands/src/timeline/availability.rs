@@ -13,13 +13,13 @@ use crate::{ClientError, Run, Session};
 pub struct Availability {
     /// Show only subjects whose name contains this text
     find: Option<String>,
-    /// Show only subjects of this kind
+    /// Show only services, sites, ISP lines or shards
     #[arg(long, value_name = "service|site|line|shard", value_parser = kind)]
     kind: Option<SubjectKind>,
     /// How many subjects to show, the worst first, up to 1,000 [default: 100]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// How many subjects to skip
+    /// How many services, sites, ISP lines or shards to skip
     #[arg(long, value_name = "N")]
     offset: Option<usize>,
 }

@@ -12,7 +12,7 @@ use crate::node::{NodeAccess, NodeError};
 /// `PAGES` requests.
 const PAGE: &str = "256";
 const PAGES: usize = 40;
-/// Part of the error for a sequence number beyond the end of the log.
+/// Text in the error that Kvrocks returns when asked for a sequence number beyond the end of its write-ahead log.
 const BEYOND_THE_END: &str = "out of range";
 /// The key `replication_id_`, in hexadecimal. A node with `use-rsid-psync` writes this key whenever it starts.
 const REPLICATION_ID: &str = "7265706C69636174696F6E5F69645F";

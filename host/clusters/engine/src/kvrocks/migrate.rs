@@ -8,7 +8,8 @@ use crate::slots::SlotRange;
 
 /// Part of the error of a source that is already running a migration.
 const BUSY: &str = "already a migrating job";
-/// Part of the error of a source that has already sent a slot away.
+/// Text that identifies the Kvrocks error for migrating a slot that the source node has already migrated to another
+/// node.
 const MIGRATED: &str = "which has been migrated";
 /// Text that identifies the Kvrocks error for a write to a slot that the node has earlier migrated to another node.
 const WRITE_FORBIDDEN: &str = "write forbidden phase";

@@ -14,7 +14,7 @@ use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotSet;
 use crate::topology::{Role, Topology, TopologyNode};
 
-/// Part of the error of a node that cannot forget its cluster because it has keys.
+/// A part of the error text with which a Kvrocks node refuses to forget its cluster because it still has keys.
 const NOT_EMPTY: &str = "database is not empty";
 
 #[async_trait]

@@ -203,7 +203,8 @@ fn can_be_shown(name: &str, value: &str) -> bool {
             && value.split_whitespace().all(|it| it.trim_end_matches('%').parse::<f64>().is_ok())
 }
 
-/// Lists the names that the master has and that the replica lacks or has with another value.
+/// Lists the named items, such as settings or users, that the master has and that the replica lacks or has with a
+/// different value.
 fn unlike(ours: &Named, master: &Named) -> Option<Message> {
     let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
     listed(unlike.map(|(name, _)| name.as_str()))
@@ -213,7 +214,8 @@ fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<Message> {
     Some(Message::verbatim(Vec::from_iter(names.take(10)).join(", "))).filter(|it| !it.is_empty())
 }
 
-/// As [`unlike`], with both values of each name. The digests of passwords are left out.
+/// Like [`unlike`], lists the entries in which a replica differs from its master, but also shows the replica's and the
+/// master's value of each. Password digests are left out.
 fn unlike_with_values(ours: &Named, master: &Named) -> Option<Message> {
     let shown = |value: &String| {
         Vec::from_iter(value.split(' ').map(|it| if it.starts_with('#') { "#…" } else { it }))

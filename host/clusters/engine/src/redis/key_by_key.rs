@@ -19,7 +19,7 @@ use crate::migration::{Migration, MigrationState, Transfer};
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet};
 
-/// How long keys are moved before the engine returns to its caller.
+/// How long one call keeps moving the keys of a slot migration before it returns to its caller.
 pub(super) const SLICE: Duration = Duration::from_millis(300);
 /// How many keys one `MIGRATE` moves. Source and target are blocked meanwhile.
 const KEYS_AT_ONCE: usize = 100;
@@ -29,7 +29,7 @@ const BYTES_AT_ONCE: u64 = 4 << 20;
 /// batch's size, because a target that receives a huge key does not answer until it has the whole key.
 const SILENCE_MS: (u64, u64) = (1_500, 20_000);
 const BYTES_PER_MS: u64 = 8 << 10;
-/// The error of a target that has one of the keys already.
+/// The error code with which `MIGRATE` fails if the target node already has one of the keys.
 const BUSY_KEY: &str = "BUSYKEY";
 /// Part of the error of a source that is told to give up a slot in which it still has keys.
 const HAS_KEYS: &str = "still hold keys";
@@ -37,7 +37,7 @@ const HAS_KEYS: &str = "still hold keys";
 /// The result of working on one slot for one time slice.
 pub(super) struct SlotProgress {
     keys: u64,
-    /// Whether the target has the whole slot, and both nodes know that.
+    /// Whether the migration's target node has all keys of the slot, and both source and target know that.
     is_whole: bool,
 }
 

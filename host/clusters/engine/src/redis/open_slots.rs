@@ -214,7 +214,8 @@ impl Redis {
             for key in keys {
                 exist.cmd("EXISTS").arg(key);
             }
-            // For a key that it does not have, the source answers with a redirection.
+            // The migration's source node answers `EXISTS` with a redirection error for a key that it does not have, so
+            // ignore errors.
             let answers: Vec<Value> =
                 self.links.ask_all(&transfer.source, exist.ignore_errors()).await?;
             for (key, _) in keys.iter().zip(answers).filter(|(_, answer)| *answer == Value::Int(1))

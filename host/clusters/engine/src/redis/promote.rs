@@ -33,7 +33,7 @@ pub(super) const PING: Duration = Duration::from_millis(500);
 const HAND_OVER: Duration = Duration::from_secs(4);
 /// The longest pause of the old master's writes. The pause has to last until that master hears that it is replaced.
 const PAUSE: Duration = Duration::from_secs(10);
-/// How long the other masters may take to vote.
+/// How long the other masters may take to vote for the replica that is being promoted.
 const VOTE: Duration = Duration::from_millis(400);
 /// How long a replica may take to become the master without votes.
 const TAKE_OVER: Duration = Duration::from_secs(1);
@@ -139,8 +139,8 @@ impl Redis {
         }
     }
 
-    /// Promotes a replica whose master answers. With `may_stay`, a master that has restarted and accepted writes is
-    /// not replaced: nobody has checked its data yet, and it may have everything.
+    /// Promotes a replica whose master still answers. With `may_stay`, a master that has restarted and accepted writes
+    /// since then is not replaced, because nobody has checked its data yet and it may have lost nothing.
     async fn hand_over(
         &self,
         node: &NodeAccess,
@@ -170,8 +170,8 @@ impl Redis {
             }
             return forced;
         }
-        // If the replica is kept from its master, let it reconnect. It needs the master's last writes, and until it has
-        // them, every attempt would pause the master in vain.
+        // If Portolan has blocked the replica from connecting to its master, let it reconnect. It needs the master's
+        // last writes, and until it has them, every handover attempt would pause the master in vain.
         if ours.is_held {
             self.restore_password(node).await?;
         }
@@ -180,7 +180,8 @@ impl Redis {
 
     /// Fences a restarted master unless it has accepted writes since its start. Returns whether it has accepted none.
     async fn fence_if_unwritten(&self, master: &NodeAccess) -> Result<bool, NodeError> {
-        // Fence before counting, so that the count is final. A user who may not change settings gets only the count.
+        // Block the master's writes before counting them, so that the count is final. If Portolan's database user may
+        // not change settings, the block is refused and the writes are only counted.
         if let Err(error) = self.fence_master(master).await
             && !matches!(error, NodeError::Refused(_))
         {
@@ -188,7 +189,8 @@ impl Redis {
         }
         let is_unwritten = self.count_since_start(master).await?.writes == 0;
         if !is_unwritten {
-            // The next topology also lifts the fence, so a failure can be ignored.
+            // Ignore a failure to unblock the master's writes, because the next topology that it is sent unblocks them
+            // too.
             let _ = self.lift_fence(master).await;
         }
         Ok(is_unwritten)

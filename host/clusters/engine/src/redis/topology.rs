@@ -437,8 +437,8 @@ impl Redis {
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
     let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();
-    // A replica that Portolan has chosen for promotion also counts as following its own shard's old master if that
-    // master has already been removed from the topology.
+    // For a replica that Portolan has chosen for promotion, a master that was already removed from the topology also
+    // counts as the master of its own shard.
     let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
     replaced.any(|member| Some(&member.id) == followed)
         || is_removed && topology.appointed.contains(id)

@@ -165,7 +165,7 @@ impl GossipView {
     }
 }
 
-/// The provisional ids and the addresses of the handshakes in an answer to `CLUSTER NODES`.
+/// The provisional ids and the addresses of the nodes that a `CLUSTER NODES` reply lists with the flag `handshake`.
 pub(super) fn handshakes(text: &str) -> impl Iterator<Item = (&str, NodeAddr)> {
     text.lines().filter_map(|line| {
         let mut fields = line.split_ascii_whitespace();

@@ -28,7 +28,8 @@ struct LastWrite {
     probed_at: Instant,
 }
 
-/// The last write that the probes have shown at each address. Clones share the entries.
+/// For each node address, the replication offset of the node's last write, as inferred from its probes. Clones share
+/// the entries.
 #[derive(Clone, Default)]
 pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, LastWrite>>>);
 

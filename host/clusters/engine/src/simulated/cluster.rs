@@ -27,7 +27,8 @@ const WRITABLE_DELAY: Duration = Duration::from_secs(2);
 /// again.
 const REJOIN_DELAY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
-/// The mark of a slot that is half moved, with the node at the other end.
+/// The state of a slot whose migration is in progress: migrating to another node, or importing from one. Holds that
+/// node's id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OpenSlot {
     Migrating(HexId),
@@ -47,7 +48,7 @@ pub(super) enum SlotChange {
 struct Contact {
     /// The process at the other end of the cluster bus link: its server's index and its run id.
     link: Option<(usize, HexId)>,
-    /// When the ping was sent that the peer has not answered yet.
+    /// When this node sent the ping that the peer has not answered yet, if there is one.
     pinged_at: Option<Instant>,
     answered_at: Option<Instant>,
     /// Whether the peer has not received this node's last broadcast yet.
@@ -226,7 +227,8 @@ impl Server {
         }
     }
 
-    /// Deletes the keys of slots that have another owner. Redis 7.0 tells neither its replicas nor its append-only file.
+    /// Deletes the keys of slots that now have another owner. Redis 7.0 does not pass these deletions on to its
+    /// replicas or write them to its append-only file.
     fn delete_slots(&mut self, slots: &SlotSet) {
         let keys = self.process.keys.keys().filter(|key| slots.contains(single(key.0)));
         for key in keys.cloned().collect::<Vec<SlotKey>>() {

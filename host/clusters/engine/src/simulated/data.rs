@@ -107,7 +107,8 @@ impl ReplicationHistory {
         (self.id, self.offset)
     }
 
-    /// Continues the history under a new replication id, with the current position as its parent.
+    /// Continues the replication history under a new replication id, and remembers the current id and offset as the
+    /// point where it branched off.
     pub(super) fn fork(&mut self, id: HexId) {
         self.parent = Some(self.position());
         self.id = id;

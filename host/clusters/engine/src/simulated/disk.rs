@@ -59,7 +59,8 @@ impl AppendOnlyFile {
 pub(super) struct Disk {
     pub(super) snapshot: Snapshot,
     pub(super) log: AppendOnlyFile,
-    /// The configuration file: its settings, and the host of its `replicaof`.
+    /// The settings in the simulated server's configuration file. `replica_of` is the host in that file's `replicaof`
+    /// line.
     pub(super) settings: Settings,
     pub(super) replica_of: Option<String>,
 }

@@ -16,7 +16,7 @@ use super::state::{Origin, State};
 pub(super) struct Connection {
     /// The commands that have not reached the server's machine yet.
     pub(super) in_flight: Vec<Command>,
-    /// The commands in the server's socket.
+    /// The commands that have arrived in the simulated server's socket, and that the server has not read yet.
     pub(super) received: VecDeque<Command>,
     /// A serial number, assigned when the connection became readable. The server reads its connections in the order of
     /// these numbers.

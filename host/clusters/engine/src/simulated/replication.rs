@@ -220,7 +220,7 @@ impl State {
         }
     }
 
-    /// Answers `PSYNC`.
+    /// Handles a replica's `PSYNC` request on the master with the index `at`, and returns their replication link.
     fn admit(&mut self, at: usize, replica: usize, position: Position) -> Link {
         let (id, now) = (self.next_serial(), self.now);
         let server = &mut self.servers[at];

@@ -44,7 +44,8 @@ struct Watched {
     answered_at: Instant,
     /// Since when the node has had a role or a master that the Sentinel does not expect.
     astray_since: Option<Instant>,
-    /// The server's index, and the ids of the Sentinel's connections to it: one for commands, one for the subscription.
+    /// The index of the watched server in the simulation, and the ids of the Sentinel's two connections to it: one for
+    /// commands, one for the pub/sub subscription.
     connections: Option<(usize, [u64; 2])>,
 }
 
@@ -76,7 +77,8 @@ impl Sentinel {
 }
 
 impl State {
-    /// One tick of a Sentinel.
+    /// Runs one periodic step of a simulated Sentinel: checks its nodes, and starts or continues a failover if the
+    /// master is down.
     pub(super) fn watch_master(&mut self, at: usize) {
         self.with_sentinel(at, |state, sentinel| {
             let newest = state.other_sentinels(at).max_by_key(|it| it.epoch);

@@ -63,7 +63,7 @@ pub enum ConfigFile {
     Absent,
 }
 
-/// How a server is installed.
+/// The release and the configuration of a simulated server.
 #[derive(Debug, Clone)]
 pub struct Setup {
     pub release: Release,
@@ -106,7 +106,7 @@ impl Setup {
     }
 }
 
-/// The settings of a process, or those in its file.
+/// The settings of a simulated server: either those of its running process, or those in its configuration file.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Settings(pub(super) BTreeMap<&'static str, String>);
 

@@ -17,7 +17,7 @@ use super::setup::{Persistence, Setup};
 const TICK: Duration = Duration::from_millis(100);
 pub(super) const TICKS_PER_SECOND: u64 = 10;
 const TICKS_PER_SNAPSHOT: u64 = 10 * TICKS_PER_SECOND;
-/// The network of all addresses, 10.0.0.0/8.
+/// The network that contains the addresses of all simulated machines, 10.0.0.0/8.
 const NETWORK: u32 = 0x0a00_0000;
 
 /// Identifies a simulated machine with its disk, regardless of its current address.

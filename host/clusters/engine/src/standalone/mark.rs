@@ -27,7 +27,8 @@ const TITLE: &str = "proc-title-template";
 const TITLE_PREFIX: &str = "portolan:";
 /// The word in the process title that marks a paused node, because `INFO` does not show a pause before Redis 8.
 const TITLE_FENCED: &str = "portolan:fenced";
-/// The Kvrocks settings that hold the tag (`TAG`) and the topology version (`VERSION`), each with its default value.
+/// The Kvrocks settings in which Portolan stores the random number that identifies the node (`TAG`) and the topology
+/// version (`VERSION`), each with its default value.
 const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
 const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
 

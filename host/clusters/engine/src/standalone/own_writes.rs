@@ -39,7 +39,7 @@ impl Standalone {
         };
         let calls = since_start.writes;
         // The new master's replication history can show that it has some of this node's writes, which are then not
-        // lost. Ask for it only if that is possible, because the master may not answer.
+        // lost. Fetch that history only if the master could have any of them, because the master may not answer.
         let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
         let master = topology
             .master_of(&history.id)

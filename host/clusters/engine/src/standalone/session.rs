@@ -53,8 +53,8 @@ const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 pub(super) enum NodeOperation<'a> {
     /// Gives the node its role and its master according to a topology.
     Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
-    /// Keeps a Kvrocks replica from its master. Makes a Redis or Valkey replica abandon a full copy that it has already
-    /// requested.
+    /// Keeps a Kvrocks replica from replicating from its master. Makes a Redis or Valkey replica abandon a full resync
+    /// that it has already requested.
     Hold,
     /// Keeps a master from taking writes.
     Fence,

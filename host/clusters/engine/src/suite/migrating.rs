@@ -133,8 +133,8 @@ async fn start(rig: &Rig<'_>, transfer: &Transfer) -> ScenarioResult {
     ensure(STEP, started == Ok(Started::Accepted), || format!("{started:?}"))
 }
 
-/// Completes a migration as the controller does: slots that have moved change their owner in the topology,
-/// and the rest is requested again. The topology is not pushed.
+/// Completes a slot migration as the cluster controller does: gives the moved slots their new owner in the topology,
+/// and requests the migration of the rest again. The topology is not sent to the nodes.
 async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> ScenarioResult {
     const STEP: &str = "carrying a migration on";
     let mut deadline = Instant::now() + PATIENCE;

@@ -73,7 +73,7 @@ pub async fn a_dead_node_is_unreachable_at_once(stage: &dyn Stage) -> ScenarioRe
     .await
 }
 
-/// The keys in the slots of a master are counted, if the server counts keys.
+/// Checks that a master reports the right number of keys in its slots, if this kind of server counts keys.
 pub async fn keys_are_counted(stage: &dyn Stage) -> ScenarioResult {
     const STEP: &str = "counting keys";
     const KEYS: usize = 50;

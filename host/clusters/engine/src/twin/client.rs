@@ -36,7 +36,8 @@ pub enum TwinClientError {
 }
 
 impl Twin {
-    /// Writes at exactly this node. An error means that the write was not made.
+    /// Writes a key directly to the given node, without following redirects. An error means that the write was not
+    /// made.
     pub fn write(&self, node: &NodeAddr, key: &str, value: &str) -> Result<(), TwinClientError> {
         let mut network = self.network.lock();
         let node = network.current(node).ok_or(TwinClientError::NoAnswer)?;
@@ -45,7 +46,7 @@ impl Twin {
         Ok(())
     }
 
-    /// Reads at exactly this node.
+    /// Reads a key from this node only, without following redirects.
     pub fn read(&self, node: &NodeAddr, key: &str) -> Result<Option<String>, TwinClientError> {
         let mut network = self.network.lock();
         let node = network.current(node).ok_or(TwinClientError::NoAnswer)?;

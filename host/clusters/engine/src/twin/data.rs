@@ -22,7 +22,7 @@ enum Mutation {
     Clear(SlotSet),
     /// The marker that a node with `use-rsid-psync` logs when it starts.
     Start,
-    /// Writes that change nothing.
+    /// Writes that only advance the node's sequence number, and change no key.
     Padding,
 }
 

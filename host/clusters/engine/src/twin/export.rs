@@ -7,7 +7,7 @@ use crate::migration::{Migration, MigrationState};
 use crate::names::{NodeAddr, NodeId};
 use crate::slots::SlotRange;
 
-/// A migration at its source.
+/// The state of a simulated slot migration at the node that sends the slots.
 #[derive(Debug)]
 pub(super) struct Export {
     pub(super) slots: SlotRange,
@@ -30,7 +30,7 @@ impl Export {
     }
 }
 
-/// A migration at its target.
+/// The state of an incoming slot migration on the simulated target node.
 #[derive(Debug)]
 pub(super) struct SlotImport {
     pub(super) slots: SlotRange,

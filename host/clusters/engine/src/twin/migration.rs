@@ -14,7 +14,7 @@ use crate::node::NodeError;
 use crate::slots::SlotRange;
 use crate::topology::Role;
 
-/// How long a source waits for an answer of its target.
+/// How long the source node of a simulated slot migration waits for an answer from the target node.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The time that a migration without keys takes, and that any other takes after its last key. A guess, not recorded
 /// from Kvrocks.

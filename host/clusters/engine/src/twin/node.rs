@@ -31,7 +31,7 @@ impl Default for TwinSettings {
     }
 }
 
-/// How a node reacts to a request.
+/// Whether a simulated node answers requests, is down, hangs, or is still loading its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Liveness {
     Up,
@@ -297,7 +297,8 @@ impl TwinNode {
         // is a local write, so it raises the replica's sequence number independently of its master.
         self.data.clear(given.without(&membership.me().slots));
         if !is_master {
-            // A replica forgets to which slots it refused writes. This is a guess, not recorded from Kvrocks.
+            // A node that becomes a replica forgets the slots for which it was refusing writes. This behaviour is a
+            // guess, and was not recorded from a real Kvrocks.
             self.run.closed = None;
         }
         self.is_held = is_held && !is_master;

@@ -19,7 +19,7 @@ async fn connect(world: &World, from: Origin, server: ServerId) -> Client {
     world.connect(from, &world.addr(server).parse().unwrap()).await.unwrap()
 }
 
-/// Sends a command, and lets it arrive.
+/// Sends a command in the background, and waits a moment so that it reaches the server.
 async fn send(mut client: Client, words: &'static [&str]) -> JoinHandle<Option<Reply>> {
     let reply = tokio::spawn(async move { client.ask(words).await });
     sleep(MOMENT).await;

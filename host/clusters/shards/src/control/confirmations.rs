@@ -1,5 +1,5 @@
-//! Confirms that a node is silent, in parallel with its pending probe. Run one after the other, each of these checks
-//! would add its timeout to the outage.
+//! Runs the checks that confirm that a node is not answering, in parallel with the node's pending probe. If they ran
+//! one after the other, each would add its timeout to the outage.
 
 use std::collections::BTreeMap;
 

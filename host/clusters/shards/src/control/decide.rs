@@ -73,7 +73,8 @@ pub(super) struct RoundInputs<'a> {
     /// Whether the group is at feature level 3, so that the fields `shortfall` of a shard and `compare_from` of a node
     /// may be stored.
     pub(super) is_at_level_3: bool,
-    /// Whether to compare the full topology of nodes that have the right version.
+    /// Whether to compare a node's full topology with the stored one even if the node reports the current topology
+    /// version.
     pub(super) compares: bool,
     /// The nodes whose topology differed from the stored one at the last full comparison.
     pub(super) differing: &'a [Message],

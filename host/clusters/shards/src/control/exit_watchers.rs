@@ -34,8 +34,8 @@ const RENEW: Duration = Duration::from_secs(60);
 /// How many times the task that watches for a master's exit connects to a live master that keeps closing the
 /// connection. After that the task ends, and the next probe round starts a new one.
 const CLOSES: u32 = 4;
-/// The `(interval, duration)` of polling for a master to come back after its process has exited. When the duration is
-/// over, the master has been replaced.
+/// The `(interval, duration)` of polling for a master to come back after its process has exited. Polling stops after
+/// that duration, because by then a failover has replaced the master.
 const RETURN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(5));
 
 /// One task for each master that has replicas, which watches for the exit of the master's process. Dropping this value

@@ -209,7 +209,7 @@ impl<'a> Aftermath<'a> {
             Some((shard.index, node.id.clone()))
         });
         for (index, id) in elected.collect::<Vec<_>>() {
-            // `promote` fails only for a node of another shard.
+            // Ignore the result: `promote` fails only if the node belongs to another shard.
             let _ = self.cluster.promote(index, &id, None);
         }
     }
@@ -358,8 +358,8 @@ mod tests {
         cluster
     }
 
-    /// Forecasts the loss of the site `a`. Returns, for each affected shard, whether it gets a successor and the kind
-    /// of its obstacle.
+    /// Forecasts the loss of the site `a`. Returns, for each affected shard, whether a replica would become its master,
+    /// and what kind of obstacle, if any, would hinder its recovery.
     fn without_a(
         cluster: &Cluster,
         settings: FailoverSettings,

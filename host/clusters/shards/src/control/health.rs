@@ -77,7 +77,8 @@ struct NodeHealth {
     /// Whether the leader filled in the replication id and offset of the node's last probe result from
     /// `before_restart`, because the restarted server had forgotten them.
     has_restored_position: bool,
-    /// The consecutive probes in which the node, as a replica, was not linked although its master was healthy.
+    /// The consecutive probes in which the node, as a replica, had no replication link to its master although the
+    /// master was healthy.
     apart: Streak,
     /// What the node last reported about its data. For a restarted master, this stays the report from before the
     /// restart until its data is checked.
@@ -259,7 +260,8 @@ impl ProbeHistory {
         self.of(id, |node| node.stable.count)
     }
 
-    /// The number of probes in a row in which a replica has not followed a master that answered.
+    /// The number of consecutive probes in which a replica was not replicating from its master, although that master
+    /// answered.
     pub(super) fn apart(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.apart.count)
     }
@@ -281,7 +283,7 @@ impl ProbeHistory {
         self.of(id, |node| node.before.filter(|_| node.slots.1))
     }
 
-    /// How long ago this leader first saw a shard's handover.
+    /// How long ago this leader first saw that a shard has a handover (a planned failover) in progress.
     pub(super) fn handover_age(&self, shard: u64, version: u64) -> Duration {
         let since = self.handovers.get(&(shard, version));
         since.map_or(Duration::ZERO, |since| self.now - *since)

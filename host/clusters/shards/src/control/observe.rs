@@ -44,14 +44,14 @@ const OVERLAP: u64 = 1_000;
 pub(super) struct RoundProbes {
     /// The probes, in the order of [`Cluster::nodes`].
     pub(super) seen: Vec<ProbeResult>,
-    /// The further evidence about each shard, by shard index.
+    /// What is known about each shard beyond its probe results, by shard index.
     pub(super) evidence: Vec<Evidence>,
     /// The migrations that are under way.
     pub(super) moving: Vec<Job>,
     pub(super) holds: HoldState,
     pub(super) sentinels: SentinelVerdict,
-    /// Whether the cluster has stayed the same while it was probed. Otherwise nodes may have a newer topology than
-    /// their probes show.
+    /// Whether the cluster's stored state did not change while the nodes were probed. If it changed, nodes may have a
+    /// newer topology than their probes show.
     pub(super) is_settled: bool,
 }
 
@@ -303,7 +303,8 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// Probes the replicas again. More writes may have reached them while the round waited for the master and the votes.
+    /// Probes the shard's replicas again, because more writes may have reached them while the probe round waited for
+    /// the master's answer and for the members' votes on it.
     async fn last_look(self, shard: ProbedShard<'_>) -> Vec<(NodeId, Probe)> {
         let mut asked = vec![];
         for (node, _) in shard.answering() {

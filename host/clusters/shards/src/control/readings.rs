@@ -112,8 +112,8 @@ impl Readings {
         self != earlier && (age >= interval || !self.continues(earlier))
     }
 
-    /// Whether all masters were idle since the `earlier` record: their key and write counts are unchanged, and their
-    /// offsets advanced only by whole pings, at most one a second.
+    /// Whether all masters were idle since the `earlier` readings: their key and write counts are unchanged, and their
+    /// replication offsets grew only by the size of replication pings, at most one a second.
     fn is_idle_since(&self, earlier: &Self, age: Duration) -> bool {
         let has_only_pinged = |(id, sequence): (&NodeId, &u64)| {
             let bytes = earlier.masters.get(id).and_then(|it| sequence.checked_sub(*it));

@@ -40,7 +40,7 @@ struct Rehearsed {
 pub(super) async fn run(member: &Member, shards: &Shards) {
     let blockers = shards.nodes.blockers.clone();
     member.on_ask(TOPIC, move |_| {
-        // Plain data: serde_json cannot fail on it.
+        // The answer is plain data, so serializing it with serde_json cannot fail.
         std::future::ready(portolan_types::messages::json::answer(&blockers.own()))
     });
     tokio::join!(rehearse(member, shards), ask_others(member, shards));

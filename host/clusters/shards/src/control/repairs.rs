@@ -275,8 +275,8 @@ fn describe(cluster_state: ClusterState) -> Message {
     }
 }
 
-/// Whether two topologies of the same version differ, in whatever order their nodes are. If the version
-/// differs, the node got another topology meanwhile, and the next probe shows it.
+/// Whether a node's topology has the same version as the stored one but different content, ignoring the order of nodes.
+/// If the versions differ, the node has received another topology meanwhile, which the next probe will show.
 fn differs(theirs: &Topology, ours: &Topology) -> bool {
     fn sorted(topology: &Topology) -> Vec<&TopologyNode> {
         let mut members = Vec::from_iter(&topology.members);

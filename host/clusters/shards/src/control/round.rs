@@ -254,7 +254,7 @@ impl<'a> Rounds<'a> {
         };
         let compares = inputs.compares;
         // Publish the probe results before storing the events that they caused, so that a reader of the events can tell
-        // which node failure they belong to.
+        // which node failure each event belongs to.
         let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
         if observation.is_settled
             && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)

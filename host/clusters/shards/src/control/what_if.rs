@@ -71,8 +71,8 @@ impl WhatIf {
 }
 
 impl Failure {
-    /// Describes how a failure has ended, given the current `master`. `None` if there was no failover and Portolan
-    /// would not have made one either.
+    /// Describes how a master's failure in a watch-only cluster has ended, given the shard's current `master`. `None`
+    /// if there was no failover and Portolan would not have made one either.
     fn outcome(&self, shard: ProbedShard<'_>, master: &Node, now: Instant) -> Option<Message> {
         let (addr, index) = (&master.addr, shard.index);
         let (after, ours) = (seconds(now - self.since), self.decision(master));

@@ -11,7 +11,7 @@ use crate::error::ShardsError;
 /// A controller other than Portolan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rival {
-    /// Sentinels with a quorum.
+    /// Redis Sentinels watch the replica set, and have the quorum to fail it over themselves.
     Sentinels,
     /// An unknown controller that has given most nodes a later topology version than the stored one.
     Controller,

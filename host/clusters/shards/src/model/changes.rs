@@ -268,8 +268,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Makes a replica of a shard its master, and the master a replica. `sequence` is the replica's sequence
-    /// number, for engines whose nodes do not compare histories.
+    /// Makes a replica the master of its shard, and the old master a replica. `sequence` is the replica's sequence
+    /// number, which is needed for engines whose nodes do not compare replication histories themselves.
     pub fn promote(
         &mut self,
         index: usize,

@@ -45,7 +45,7 @@ impl DesiredTopology {
         topology
     }
 
-    /// Whether slots are moving away from the shard of a node.
+    /// Whether a migration is moving slots away from the shard that the node `id` belongs to.
     pub(crate) fn is_at_source(&self, id: &NodeId) -> bool {
         let sources = self.moving.iter().filter_map(|job| job.ends(&self.cluster));
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)

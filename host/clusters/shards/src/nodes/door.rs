@@ -21,15 +21,15 @@ use portolan_types::{Message, message};
 use super::Nodes;
 use crate::model::{Cluster, Node, Rival};
 
-/// Why a command is sent.
+/// On what authority Portolan sends a command to a database node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Warrant {
     /// Portolan has decided on the command by itself.
     Own,
     /// An operator has requested the command.
     Ordered,
-    /// The reason for sending a command is to clean up after Portolan: to unblock replication or writes, restore a
-    /// setting, or finish an operation that it began.
+    /// The command cleans up after Portolan itself: it unblocks replication or writes, restores a setting, or finishes
+    /// an operation that Portolan began.
     Undo,
 }
 
@@ -39,7 +39,8 @@ impl Warrant {
     }
 }
 
-/// Sends commands to the servers of one cluster, after checking their identity and Portolan's authority.
+/// Sends commands to the servers of one cluster, after checking that each server is the expected node and that Portolan
+/// is allowed to control it.
 #[derive(Clone, Copy)]
 pub(crate) struct Door<'a> {
     nodes: &'a Nodes,
@@ -248,9 +249,9 @@ impl Door<'_> {
         self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
-    /// Blocks writes on a master whose process id is no longer `former`. To be faster than clients, it checks the node
-    /// id that Portolan stored on the server over the same connection. A server without that id is first identified by
-    /// a full probe.
+    /// Blocks writes on a master whose process id is no longer `former`. To be faster than clients, it uses the same
+    /// connection to verify the server's identity, by the node id that Portolan stored there. A server without that id
+    /// is first identified by a full probe.
     pub(crate) async fn fence_restarted(
         self,
         node: &Node,
@@ -325,7 +326,7 @@ impl Door<'_> {
     }
 }
 
-/// Commands for migrations.
+/// The commands that are sent to database nodes during slot migrations.
 impl Door<'_> {
     pub(crate) async fn load_functions(self, node: &Node, code: &str) -> Result<(), NodeError> {
         self.commands()?.load_functions(&self.admit(node, Warrant::Own).await?, code).await

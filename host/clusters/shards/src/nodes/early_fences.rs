@@ -17,8 +17,8 @@ use crate::names::ClusterRef;
 /// replaced.
 pub(crate) type FenceOrder = Arc<SetOnce<DesiredTopology>>;
 
-/// For each master that this member watches, the signal that tells the watching task to fence it. Clones share the same
-/// map.
+/// For each master that this member watches, the signal that tells the watching task to fence the master, which blocks
+/// its writes. Clones share the same map.
 #[derive(Clone, Default)]
 pub(crate) struct EarlyFences(Arc<Mutex<HashMap<NodeId, Weak<SetOnce<DesiredTopology>>>>>);
 

@@ -157,8 +157,8 @@ fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
     })
 }
 
-/// Whether a master is empty and in no cluster, while a replica has its data. A master that has only lost its
-/// topology still has its data.
+/// Whether a master has come back with no data and no cluster topology, while a replica still has the data. False for a
+/// master that has lost only its topology and kept its data.
 fn came_back_empty(shard: ProbedShard<'_>) -> bool {
     /// The highest sequence number of an empty node: some servers write one entry when they start.
     const NOTHING: u64 = 1;

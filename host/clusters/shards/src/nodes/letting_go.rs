@@ -258,8 +258,8 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lets a node replicate and send full copies again. A block stays if lifting it could overwrite data that only a
-    /// replica has, with a `Danger` level of at least `least`.
+    /// Lifts the blocks that keep a node from replicating and from sending full copies. A block stays if lifting it
+    /// could overwrite data that only a replica has, and the `Danger` level of that is `least` or higher.
     async fn lift_below(
         &self,
         least: Danger,

@@ -62,7 +62,8 @@ struct Candidate<'a> {
 }
 
 impl Nodes {
-    /// Fails with [`NodeError::Stranger`] unless the server that answered `probe` can be shown to be the node.
+    /// Fails with [`NodeError::Stranger`] unless the server that answered `probe` can be shown to be `node`, and not
+    /// another server at its address.
     pub(super) async fn check_provenance(
         &self,
         cluster: &Cluster,
@@ -88,7 +89,8 @@ pub(crate) fn unproven() -> NodeError {
 }
 
 impl<'a> Candidate<'a> {
-    /// The nodes whose data is known to be the shard's. Any other node may have copied a foreign server.
+    /// The nodes that are known to hold the shard's data: its master, and the replicas that have synced. Any other node
+    /// may have copied its data from a foreign server.
     fn witnesses(self) -> impl Iterator<Item = &'a Node> {
         self.shard.nodes.iter().filter(|it| it.role == Role::Master || it.has_synced)
     }

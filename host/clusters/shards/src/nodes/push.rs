@@ -18,7 +18,8 @@ use crate::events::{EventKind, recounted_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
-/// How often, and for how long, a request retries sending the topology to a new replica that is loading its first copy.
+/// The retry interval and the time limit for sending the topology to a new replica that is still loading its first full
+/// copy of the data.
 const FIRST_COPY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 
 /// The result of sending a topology to nodes.
@@ -246,7 +247,8 @@ impl Nodes {
         );
         let index = cluster.find_node(successor.id.as_str())?.0;
         let reverted = self.store.update(cluster_ref, |stored| {
-            // A later version may have chosen the same successor again, after that check.
+            // Revert only if the topology version is unchanged: in the meantime, a later version may have chosen the
+            // same replica as the new master again.
             let is_current = stored.version == cluster.version;
             let old = is_current.then(|| stored.revert_failover(index, &successor.id)).flatten();
             let event = |old: Node| {
@@ -482,9 +484,9 @@ impl Nodes {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // Do not report the writes that only this node has as lost if it never had the shard's data. Nor do so for
-            // a Kvrocks master after a planned failover: it acknowledged no such write, and the entries come from an
-            // interrupted slot import.
+            // Writes that only this node has are normally reported as lost. Skip that if the node never had the shard's
+            // data. Also skip it for a former Kvrocks master after a planned failover: it acknowledged no such write,
+            // and its extra log entries come from an interrupted slot import.
             let is_import =
                 kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
             if node.synced_at > 0 && !is_import {

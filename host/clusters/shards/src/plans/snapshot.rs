@@ -14,7 +14,7 @@ use crate::names::ClusterRef;
 /// The load of the masters, measured twice so that totals become rates.
 #[derive(Debug, Default)]
 pub(crate) struct LoadSample {
-    /// The first measurement, by master.
+    /// Each master's load statistics at the first of up to two readings.
     pub(crate) first: HashMap<NodeId, Statistics>,
     /// Each master's load statistics at the second of two readings, for computing rates. Empty if only one reading was
     /// taken.

@@ -301,8 +301,8 @@ impl Failover<'_> {
         until_settled(|| async move {
             let now = store.cluster(self.cluster_ref).await?;
             let mut after = now.document.clone();
-            // Check again: a migration may have started since the first check. One that starts later writes the
-            // cluster, so this commit then fails.
+            // Repeat the failover's checks, because a migration may have started since the first time. A migration that
+            // starts later changes the stored cluster, which makes this commit fail.
             let (_, queue) = store.queue(self.cluster_ref).await?;
             for failover in others.iter().chain([&self]) {
                 if !roles(&after, failover.index).eq(roles(self.cluster, failover.index)) {
@@ -578,8 +578,8 @@ pub(super) fn preferred<'a>(
     Ok((node, probe))
 }
 
-/// The replica that takes over if the request names none. While the master answers, even a replica that was never seen
-/// with all data qualifies, because it has to catch up anyway.
+/// The replica to promote if the failover request names none. While the master answers, even a replica that was never
+/// seen fully synced qualifies, because it has to catch up before its promotion anyway.
 fn chosen<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,

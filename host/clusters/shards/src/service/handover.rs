@@ -14,8 +14,9 @@ use crate::model::{Cluster, Node};
 use crate::nodes::UnsettledSlots;
 
 impl Failover<'_> {
-    /// Hands the shard over to the replica. `before` is the master's probe. A master that supports it is also paused,
-    /// so that its clients wait instead of being redirected back and forth.
+    /// Hands the shard over from its master to the chosen replica. `before` is the master's probe result from before
+    /// the handover. If the master supports pausing, it is paused, so that its clients wait instead of being redirected
+    /// back and forth.
     pub(super) async fn hand_over(self, before: &Probe) -> Result<PushReport, ShardsError> {
         let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.failovers.nodes;

@@ -164,8 +164,9 @@ impl Provisioner {
         Ok(cluster)
     }
 
-    /// The cluster of the first seed that belongs to one. Later seeds are ignored, even malformed ones. If no seed is
-    /// in a cluster, returns the replica set of all seeds, with a warning for each node that is left out.
+    /// Discovers the cluster from the first seed (a node address in the request) that belongs to one. Later seeds are
+    /// ignored, even malformed ones. If no seed is in a cluster, returns the replica set of all seeds, with a warning
+    /// for each node that is left out.
     async fn known_by_any(
         &self,
         seeds: &[String],

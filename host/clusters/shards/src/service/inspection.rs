@@ -19,7 +19,7 @@ use crate::nodes::Nodes;
 use crate::placement::Placement;
 use crate::store::ClusterStore;
 
-/// What a cluster expects of new nodes.
+/// The requirements that a server must meet to be added to a cluster as a node.
 pub(super) struct Admission {
     /// The required kind of server. `None` allows any kind, as long as all nodes have the same.
     pub(super) kind: Option<EngineKind>,

@@ -160,8 +160,9 @@ impl Failovers {
         }
     }
 
-    /// Fails unless a drained node is ready to serve again. `goal` is the master's sequence number when the replica was
-    /// first seen to follow it. The goal is fixed because under load a replica never has all writes.
+    /// Fails unless a drained node is ready to serve again. `goal` is the sequence number that the replica must reach:
+    /// its master's, at the time when the replica was first seen to follow it. The goal is fixed because under load a
+    /// replica never has all writes.
     async fn check_ready(
         &self,
         cluster: &Cluster,

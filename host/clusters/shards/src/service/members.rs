@@ -242,7 +242,8 @@ impl Provisioner {
             if after.needs_upgrade() {
                 self.store.check_upgraded()?;
             }
-            // Another request may have added the same node since it was checked.
+            // Validate the changed cluster, because another request may have added the same node since this request
+            // checked it.
             after.check().map_err(|error| ShardsError::Conflict(error.to_message()))?;
             let key = keys::cluster(&cluster_ref);
             let mut txn = Txn::new().put_if(Space::Shards, &key, stored.modified, &after);

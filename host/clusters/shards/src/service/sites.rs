@@ -406,7 +406,8 @@ impl<'a> ClusterAtSites<'a> {
     }
 }
 
-/// The shards of a watched cluster whose masters an evacuation would have to move.
+/// For a cluster that Portolan only watches, the shards whose masters are at the evacuated site. Each is reported with
+/// an obstacle, because Portolan may not move these masters.
 fn staying(cluster: &Cluster, relocation: Relocation<'_>) -> Vec<ShardOutlook> {
     let Relocation::Evacuate { site, .. } = relocation else {
         return vec![];

@@ -38,7 +38,7 @@ enum Defect {
     /// Portolan fails over too early, as release 0.3.0 did. The test sets `failover_after` explicitly, which disables
     /// the minimum wait for a stalled master.
     Impatient,
-    /// Portolan's topology is forced on the nodes, over the rival's.
+    /// Portolan forces its own topology on the nodes, overwriting the one that a rival controller has set.
     OverrulesRival,
 }
 

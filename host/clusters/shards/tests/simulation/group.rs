@@ -21,10 +21,10 @@ use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 const VOTERS: usize = 3;
-/// The time of day at which a run begins.
+/// The wall-clock time at which a simulation run begins, in milliseconds since 1970.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// What a group needs from the simulation around it.
+/// The interface through which the simulated Raft group calls the rest of the simulation.
 pub(crate) trait Surroundings: Send + Sync {
     /// Is called for every commit, with its events.
     fn committed(&self, change: &Txn, events: &[(EventKind, Message)]);

@@ -81,7 +81,7 @@ pub(crate) struct History {
     pub(crate) events: Mutex<Vec<(EventKind, Message)>>,
     /// Is notified when the topology has changed.
     pub(crate) changed: Notify,
-    /// A planted defect: the events that count lost writes disappear.
+    /// Whether to plant a defect for the simulation to find: the events that report lost writes are dropped.
     pub(crate) hides_losses: AtomicBool,
     /// Whether to plant a defect: the group runs at the feature level of release 0.3.0, which does not verify the
     /// identity of servers.

@@ -64,7 +64,7 @@ struct Write {
     dropped: Option<(Instant, bool)>,
 }
 
-/// The nodes from which the leader can recover the writes that a master loses.
+/// The nodes that may still have the writes that a master loses, and from which the leader can recover them.
 pub(crate) struct Witnesses {
     /// The nodes that the leader can reach, keep from replicating, and promote.
     pub(crate) reachable: Vec<NodeAddr>,
@@ -72,8 +72,8 @@ pub(crate) struct Witnesses {
     pub(crate) settled: Vec<NodeAddr>,
 }
 
-/// A `writes-lost` event. `left` is its reported count minus the missing writes that the audit has already matched to
-/// it.
+/// A `writes-lost` event in the simulation. `left` is the number of lost writes that it reports, minus the missing
+/// writes that the test has already attributed to it.
 struct NodeReport {
     shard: u64,
     at: Instant,
@@ -219,8 +219,8 @@ impl Ledger {
         }
     }
 
-    /// Records the death of a node. Writes that their master had lost, and that only this node still had, are marked as
-    /// destroyed.
+    /// Records the death of a node. A write is marked as destroyed if its master had already lost it and only this node
+    /// still had it.
     pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {

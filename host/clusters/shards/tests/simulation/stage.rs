@@ -95,7 +95,7 @@ impl Stage {
         });
     }
 
-    /// Runs a task that ends with the leader.
+    /// Spawns a task that is aborted when the simulated leader dies.
     pub(crate) fn on_leader(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.leader.lock().spawn(task);
     }

@@ -62,7 +62,7 @@ pub struct FailoverServer {
     pub site: Option<SiteCode>,
 }
 
-/// A name that fails over.
+/// A domain name that is set up for DNS failover between servers.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NameFailover {
     /// The domain name.

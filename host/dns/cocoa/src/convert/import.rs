@@ -17,7 +17,7 @@ use super::platforms;
 use crate::vocabulary::{ALI, ALI_HOST, ALI_PLUGIN, ALI_TTL, NONE};
 use crate::wire::{CloudPlatform, ClusterInfo, NodeInfo};
 
-/// The result of an import's conversion.
+/// A CocoaSyncer configuration, converted to Portolan's providers, sites and services for import.
 #[derive(Debug, Default)]
 pub struct Conversion {
     /// The providers, sites and services to import, in an order in which they can be created.

@@ -9,7 +9,7 @@ use portolan_types::{Message, message};
 use super::desired::at;
 use crate::wire::{ClusterInfo, ManagedService};
 
-/// The services of a deployment, each once.
+/// The services that the nodes of a CocoaSyncer deployment list, without duplicates.
 #[derive(Default)]
 pub(super) struct Listing<'a> {
     pub(super) services: Vec<ListedService<'a>>,

@@ -42,7 +42,7 @@ pub(super) fn convert(
     desired.removed_sites = removed;
 }
 
-/// Converts one node, and returns the code of its site.
+/// Converts one CocoaSyncer node to a Portolan site, and returns the site's code.
 fn convert_node(
     node: &NodeInfo,
     at: &str,

@@ -169,7 +169,7 @@ async fn push_removes_only_resources_that_a_push_created() {
     rig.push(pushed(Value::Null, Value::Null, Value::Null)).await.unwrap();
     assert_eq!(rig.answer().await["otherCocoaSyncer"].as_array().unwrap().len(), 3);
 
-    // The deployment now has one node and no service.
+    // Push a configuration that has only one CocoaSyncer node and no service.
     let mut last = node("BJ", json!(["None"]), "IPV4");
     last["cocoaManagedService"] = Value::Null;
     rig.push(pushed(json!([last]), json!([]), Value::Null)).await.unwrap();

@@ -1,4 +1,4 @@
-//! Whether the numbers and texts of a check are valid.
+//! Validates the fields of a health check, such as the ranges of its numbers and the lengths of its texts.
 
 use http::uri::{Authority, PathAndQuery};
 use portolan_dns::InvalidField;

@@ -29,7 +29,7 @@ pub enum LineVote {
     Up,
     /// The observer does not reach the target, but has reached another site in the meantime.
     Down,
-    /// The observer reaches neither the target nor any other site.
+    /// The probing member reaches neither the target nor any other site.
     Isolated,
     /// The observer does not reach the target, and does not know yet whether it reaches another site.
     #[serde(other)]

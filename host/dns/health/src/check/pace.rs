@@ -11,7 +11,8 @@ use super::state::TargetState;
 pub(super) const HOUR_MS: u64 = 3_600_000;
 /// The shortest interval between probes. More frequent probes gain nothing, and some targets take them for an attack.
 const MIN_INTERVAL_MS: u64 = 200;
-/// A timeout below the round trip to another city would report every target there as down.
+/// The shortest allowed probe timeout. With a timeout below the round trip time to another city, every target there
+/// would be reported as down.
 const MIN_TIMEOUT_MS: u64 = 50;
 const MAX_TIMEOUT_MS: u64 = 60_000;
 const MAX_IN_A_ROW: u64 = 100;

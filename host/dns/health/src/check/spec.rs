@@ -82,7 +82,7 @@ pub enum Method {
     Head,
 }
 
-/// Which certificates are accepted.
+/// Which server certificates a health check over TLS accepts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct TlsCheck {
     /// The name that is requested (SNI) and that the certificate must have. Defaults to the name in the

@@ -1,4 +1,4 @@
-//! How one member sees a target.
+//! The state of a health check's target (up, down or unknown), as one member sees it.
 
 use serde::{Deserialize, Serialize};
 

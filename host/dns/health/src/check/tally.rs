@@ -171,7 +171,7 @@ mod tests {
         Pace { down_after, up_after, ..Pace::default() }
     }
 
-    /// The state after each result, with one result per second.
+    /// Records these probe results, one per second, and returns the target's state after each.
     fn states(findings: &[ProbeOutcome], pace: &Pace) -> Vec<TargetState> {
         let mut tally = Tally::new(0);
         let record = |(second, finding): (usize, &ProbeOutcome)| {

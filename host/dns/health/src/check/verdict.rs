@@ -335,7 +335,7 @@ mod tests {
             prop_assert!(judged(true, &[vec![Some(Down)], others].concat()));
         }
 
-        /// Models a leader that is cut off together with half of the voters or fewer.
+        /// A leader that is cut off, and hears from only half of the voters or fewer, must not change a health verdict.
         #[test]
         fn a_minority_changes_nothing(up: bool, heard in vec(state(), 1..6), more in 0_usize..3) {
             let silent = vec![None; heard.len() + more];

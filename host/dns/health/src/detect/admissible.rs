@@ -1,4 +1,4 @@
-//! Which addresses a site may have.
+//! Checks whether a detected IP address is usable as a site's public address.
 
 use std::net::IpAddr;
 

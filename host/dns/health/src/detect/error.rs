@@ -23,7 +23,7 @@ pub struct FailedMethod {
     pub failure: Failure,
 }
 
-/// Why a method found no address.
+/// Why a method of detecting a site's IP address found none.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum Failure {
     /// The address detection method gave no usable address: it could not run, or its result was rejected. The message

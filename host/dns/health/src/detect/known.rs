@@ -1,4 +1,4 @@
-//! The known addresses of a site, and when they change.
+//! Keeps the detected addresses of a site, and decides when a new detection replaces them.
 
 use std::net::IpAddr;
 

@@ -40,7 +40,7 @@ pub enum Detection {
     Interface(#[serde(deserialize_with = "portolan_types::object")] ByInterface),
     /// Web pages that show the client's address. Two must agree.
     Sources(#[serde(deserialize_with = "portolan_types::object")] BySources),
-    /// Name servers that answer with the client's address. Two must agree.
+    /// Asks name servers that answer with the IP address from which the query came. Two of them must agree.
     Dns(#[serde(deserialize_with = "portolan_types::object")] ByDns),
     /// A command that prints the address.
     Command(#[serde(deserialize_with = "portolan_types::object")] ByCommand),
@@ -329,8 +329,8 @@ impl BySources {
         Ok(())
     }
 
-    /// The configured URLs, or else the well-known ones for the family. The well-known ones have independent operators,
-    /// in China and elsewhere.
+    /// The URLs that are asked for this host's address: the configured ones, or else well-known ones for the address
+    /// family. The well-known ones are run by independent operators, in China and elsewhere.
     pub(super) fn urls_for(&self, family: Family) -> Vec<String> {
         let well_known: &[&str] = match family {
             Family::Ipv4 => &[

@@ -1,4 +1,4 @@
-//! Detection by sources: web pages that show the address of the client.
+//! Detects this host's address by asking web pages ("sources") that show the IP address of their visitor.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

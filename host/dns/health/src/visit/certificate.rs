@@ -10,7 +10,7 @@ use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
 
 use super::excerpt;
 
-/// A server's certificate, as a visitor of one name sees it.
+/// The properties of a server's certificate, as seen by a client that connects for one host name.
 #[derive(Debug, Clone)]
 pub struct Certificate {
     /// Whether this member's TLS verifier accepts the certificate.

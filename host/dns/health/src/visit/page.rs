@@ -45,7 +45,8 @@ impl Page {
             .then(|| next.path().to_owned())
     }
 
-    /// Describes an answer by its status, two of its headers, and the start of its body.
+    /// Summarises an HTTP response from its status, its `Content-Type` and `Location` headers, and the start of its
+    /// body.
     pub fn read(status: u16, content_type: &str, location: &str, body: &[u8]) -> Self {
         let text = String::from_utf8_lossy(body);
         let lower = text.to_ascii_lowercase();

@@ -26,7 +26,7 @@ pub(super) struct Choice<'a, S> {
     /// line's current sites, instead of the sites that served during the evacuation.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
-    /// All families that the service has records in.
+    /// All address families (IPv4, IPv6) for which the service has records.
     pub(super) families: &'a [Family],
     pub(super) line: &'a LineCode,
     pub(super) family: Family,

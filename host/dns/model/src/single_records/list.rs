@@ -60,7 +60,7 @@ pub(super) async fn list(
             if name.is_some_and(|name| *name != record.key.name) {
                 continue;
             }
-            // A content without a canonical form was written by someone else, and is kept as it is.
+            // Record data that cannot be converted to canonical form was not written by Portolan, and is kept as it is.
             if let Ok(content) = description.stored(&record.key.rtype, &record.value.content) {
                 record.value.content = content;
             }

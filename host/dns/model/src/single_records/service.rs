@@ -13,7 +13,7 @@ use crate::{
     RecordSet, RecordType, RecordValue, ZoneName,
 };
 
-/// The capabilities of a DNS service with single records.
+/// The capabilities of a DNS service whose API works with individual records instead of record sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
     /// The record types that the DNS service reads and writes.
@@ -26,7 +26,7 @@ pub struct Description {
     pub lines: BTreeSet<LineCode>,
     /// Whether a record on a line other than `default` requires a record on `default`.
     pub needs_default_line: bool,
-    /// How long a list may still show the old state after a change.
+    /// How long the DNS service may still list the old records after a change.
     pub settle: Duration,
     /// Whether the DNS service takes and returns TXT values as plain text, without quotation marks.
     pub plain_txt: bool,
@@ -38,7 +38,7 @@ pub struct Description {
     pub attributes: AttributeSchemas,
 }
 
-/// One record.
+/// One DNS record at a provider whose API handles records individually, not as record sets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     /// The record's ID at the DNS service; empty in a record that is to be added.

@@ -8,8 +8,8 @@ use crate::content::canonical;
 use crate::names::RecordType;
 
 impl Description {
-    /// The canonical form that a content has after the DNS service stores it. A service with plain-text TXT values
-    /// loses the boundaries between strings.
+    /// The canonical form that a record's value (`content`) has after the DNS service stores it. A service that keeps
+    /// TXT values as plain text joins the strings of a value into one.
     pub(super) fn stored(&self, rtype: &RecordType, content: &str) -> Result<String, Message> {
         let content = canonical(rtype, content)?;
         match self.is_plain(rtype) {

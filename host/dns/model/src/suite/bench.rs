@@ -7,7 +7,8 @@ use crate::{DnsProvider, Observation, Outcome, ProviderError, RecordKey, RecordS
 
 const STEP: &str = "a test of its own";
 
-/// A provider and a zone that it can change. Any violation of the contract panics.
+/// A test helper that holds a DNS provider and a zone that tests may change. It panics if the provider violates the
+/// contract of the provider interface.
 pub struct Bench<'a>(Suite<'a>);
 
 impl<'a> Bench<'a> {

@@ -37,7 +37,7 @@ const OF_TYPES: &[(&str, &str)] = &[
 /// A DS record, with which the parent zone vouches for a delegation.
 const DS: (&str, &str) =
     ("DS", "60485 8 2 ababababababababababababababababababababababababababababababab01");
-/// A zone that no account has.
+/// A zone name that belongs to no account, for testing how a provider handles an unknown zone.
 const NO_ZONE: &str = "not-of-this-account.test";
 
 /// TXT values that must read back unchanged, or be refused before they are written.

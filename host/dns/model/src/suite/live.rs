@@ -6,10 +6,11 @@ use std::time::Duration;
 use super::{Broken, Checked, Report, Suite, broken, check_all};
 use crate::{DnsProvider, DomainName, RecordKey, ZoneName};
 
-/// The label below a zone's own name at which [`Place::Subtree`] begins.
+/// The label, directly below the zone's apex, under which the conformance suite writes its records with
+/// [`Place::Subtree`].
 pub const SUBTREE: &str = "portolan-test";
 
-/// Where the suite writes.
+/// The domain names at which the provider conformance suite writes its test records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     /// The suite writes at the names `suite-…` and at the apex of an unused zone. It refuses a zone that has records

@@ -1,4 +1,4 @@
-//! Many datagrams with one system call each way.
+//! Receives and sends UDP datagrams in batches, with one system call for each batch (`recvmmsg`, `sendmmsg`).
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::IpAddr;

@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// An open connection.
 struct Open {
     client: IpAddr,
-    /// When the connection was accepted, or last received an answer.
+    /// When the connection was accepted, or when the server last answered a query on it.
     active: Arc<Mutex<Instant>>,
     task: AbortHandle,
 }

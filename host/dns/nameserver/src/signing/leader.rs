@@ -21,11 +21,11 @@ use super::members::MemberReports;
 use super::orders::{ZoneSigning, signed_zones};
 use crate::documents::{SetDocument, ZoneDocument, sets_of, zone_key};
 
-/// How many parents are asked at the same time.
+/// How many parent zones are queried for DS records at the same time.
 const AT_ONCE: usize = 8;
 /// A zone whose DNSSEC setup is complete (phase `secure`) is checked only once in this many polling intervals.
 const WHEN_SECURE: u32 = 10;
-/// The pause after the store has failed.
+/// How long to wait before retrying after an operation on the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// For each zone, the revision of its keys at the last check, and when the next check is due.
@@ -142,8 +142,8 @@ impl ZoneSigning {
         }
     }
 
-    /// The longest TTL of the zone's records on all ISP lines. The SOA's TTL is included, and also bounds that of
-    /// denials.
+    /// The longest TTL of the zone's records on all ISP lines. This includes the SOA's TTL, which also limits how long
+    /// negative answers are cached.
     async fn longest_ttl(&self, zone: &ZoneName) -> Result<u32, DocumentError> {
         let own = self.documents.load::<ZoneDocument>(&zone_key(zone), Stale).await?;
         let sets = self.member.scan(Space::Steering, Scan::prefix(sets_of(zone)), Stale).await?;

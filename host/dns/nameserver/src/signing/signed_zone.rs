@@ -10,7 +10,7 @@ use portolan_dnssec::{SignatureCache, Signer, ZoneKeys};
 use crate::node::Node;
 use crate::server_keys::ServerKeys;
 
-/// The keys of a zone.
+/// The DNSSEC keys of a zone.
 #[derive(Debug)]
 pub(crate) struct SignedZone {
     name: ZoneName,

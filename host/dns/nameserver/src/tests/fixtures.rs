@@ -94,7 +94,8 @@ pub(crate) fn shown(records: &[WireRecord]) -> Vec<String> {
     records.iter().map(show).collect()
 }
 
-/// A group of one member, with the provider `local` on top.
+/// A test setup: a Raft group of one member, and the DNS provider `local`, which keeps its zones in that member's
+/// store.
 pub(crate) struct Rig {
     pub(crate) member: Member,
     pub(crate) providers: LocalProviders,

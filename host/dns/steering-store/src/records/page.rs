@@ -94,7 +94,7 @@ pub struct RecordSetPage {
     pub attributes: AttributeSchemas,
 }
 
-/// Tells whether a service may have written records of a type.
+/// A function that tells whether a steered service may have written DNS records of a given type.
 type Writes<'a> = &'a dyn Fn(&ServiceName, &RecordType) -> bool;
 
 /// The record sets at a name that has services: their JSON text, and for each set the service that maintains it, if

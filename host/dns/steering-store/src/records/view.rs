@@ -11,7 +11,7 @@ use crate::records::spec::RecordSpec;
 use crate::records::value::ValueSpec;
 use crate::set_tag;
 
-/// One record set. Its JSON can be sent back unchanged.
+/// One record set in an API response. A client can send this JSON back unchanged in a request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordSetView {
     /// The fully qualified record name.

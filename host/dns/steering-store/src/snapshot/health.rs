@@ -20,7 +20,7 @@ use crate::keys;
 /// The health of sites at one point in time, derived from the health check verdicts in a snapshot. ISP lines are
 /// assigned to sites on this basis.
 pub struct SnapshotHealth<'a> {
-    /// The sites, services and verdicts.
+    /// The snapshot of the sites, the services and the up/down verdicts of their health checks.
     pub snapshot: &'a SteeringSnapshot,
     /// The known addresses of the sites.
     pub addresses: &'a SiteAddresses,
@@ -85,7 +85,8 @@ impl<'a> SnapshotHealth<'a> {
         SiteState::of(self.intent(site), self.observed(site).unwrap_or_else(|| self.site(site)))
     }
 
-    /// The health at a site of each service that has a check there, once for each family.
+    /// For each service that runs at the site and has a health check there, the service's health at that site, once for
+    /// each address family.
     pub fn of_services(&self, site: &Site) -> impl Iterator<Item = Health> {
         let services = self.snapshot.services.values().map(|it| &it.document);
         let checked =

@@ -266,8 +266,8 @@ impl Catalogue {
                 let origin = document.origin.clone();
                 let mut owned = document.at(&origin);
                 for Desired { key, .. } in fixed {
-                    // For a nested line such as `CT-gd`, the ownership may be stored under the provider's own code for
-                    // that line.
+                    // For a nested ISP line such as `CT-gd`, the note that Portolan owns the record set may be stored
+                    // under the provider's own code for that line.
                     if owned.remove(key).is_none() && key.line.is_nested() {
                         let lines = line_map_of(store, connections, &origin.binding).await?;
                         if let Some(own) = lines.own_key(key) {

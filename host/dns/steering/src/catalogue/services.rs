@@ -68,7 +68,7 @@ pub struct ServiceSpec {
     rest: serde_json::Map<String, Value>,
 }
 
-/// The catalogue's operations on services.
+/// The operations with which operators read and change the configured DNS services.
 #[derive(Clone)]
 pub struct Services {
     /// Validates the steering policy plugins that services use.
@@ -255,7 +255,7 @@ impl Services {
     /// Stores a service in place of `current`, if there is one.
     ///
     /// # Errors
-    /// If the service is invalid, or in a lost race.
+    /// If the service is invalid, or if another writer has changed it since `current` was read.
     pub async fn replace(
         &self,
         current: Option<Stored<Service>>,

@@ -124,7 +124,7 @@ impl SiteOrder {
     }
 }
 
-/// The catalogue's operations on sites.
+/// The operations that read and change the sites configured for DNS steering.
 pub struct Sites {
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
@@ -288,7 +288,7 @@ impl Sites {
     /// Stores a site in place of `current`, if there is one.
     ///
     /// # Errors
-    /// If the site is invalid, or in a lost race.
+    /// If the site is invalid, or a concurrent write has changed the stored data first.
     pub async fn replace(
         &self,
         current: Option<Stored<Site>>,

@@ -29,7 +29,7 @@ impl ToMessage for DeltaSubject {
 
 portolan_types::display_message!(DeltaSubject);
 
-/// A [`Desired`] without its key.
+/// A desired record set as the change history stores it: a [`Desired`] without its key (name, type and ISP line).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeltaSet {
     pub(crate) ttl: Ttl,

@@ -21,7 +21,7 @@ const NAMED: usize = 5;
 /// Looks up the current desired state of a record set or a service.
 type Current<'a> = &'a mut dyn FnMut(&DeltaSubject) -> Result<Option<DeltaState>, SteeringError>;
 
-/// What to revert.
+/// Which entries of a zone's change history to revert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RevertTarget {
     /// The history entry with this number.

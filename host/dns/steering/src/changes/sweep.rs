@@ -47,7 +47,8 @@ pub async fn forget_history(store: &SteeringStore, zone: &ZoneName) -> Result<()
     Ok(())
 }
 
-/// The leader's task that periodically trims the histories to their limits. It runs until the future is dropped.
+/// The leader's task that periodically trims the zones' change histories to their limits. It runs until the future is
+/// dropped.
 pub async fn sweep_histories(store: &SteeringStore, worker: Worker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -120,9 +121,9 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// Returns a history entry's author and the first label of the first domain name that it changed. Entries that share
-/// these with many newer entries are evicted first. A large entry gets an empty label, so that it does not count
-/// against the small entries for that name.
+/// Returns a history entry's author and the first label of the first domain name that it changed. When the history is
+/// trimmed, an entry is evicted sooner if many newer entries have the same author and label. A large entry gets an
+/// empty label, so that it does not cause the small entries for that name to be evicted sooner.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;

@@ -15,7 +15,7 @@ use portolan_types::Document;
 
 use crate::changes::delta::{ChangeAction, Delta, DeltaState, DeltaSubject};
 
-/// Gives the stored value of a key.
+/// A callback that returns the stored value of a key.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<Bytes>;
 
 /// The changes that a store transaction makes to the record sets, services and record ownership of one domain name.

@@ -101,7 +101,7 @@ pub struct ChangeSummary {
 pub struct ChangeDiff {
     /// The zone.
     pub zone: ZoneName,
-    /// The entry.
+    /// A summary of the entry in the zone's change history.
     pub entry: ChangeSummary,
     /// A page of the entry's changes. Empty if the entry is not `revertible`.
     pub changes: Vec<DeltaView>,

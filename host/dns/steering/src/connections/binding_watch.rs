@@ -19,7 +19,8 @@ pub struct BindingWatch {
 }
 
 impl BindingWatch {
-    /// Watches the binding `name`, which was read at `revision`.
+    /// Creates a watch for changes of the provider binding (configured DNS account) `name`, which was read at
+    /// `revision`.
     pub fn new(member: &Member, name: &BindingName, revision: Revision) -> Self {
         Self { member: member.clone(), key: keys::binding(name), revision }
     }

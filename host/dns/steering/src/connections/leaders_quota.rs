@@ -26,7 +26,7 @@ pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
     let leader = member.leadership().borrow().leader;
     let requests = quotas.take_count();
     if let Some(leader) = leader.filter(|leader| *leader != member.id()) {
-        // Plain data: serde_json cannot fail on it.
+        // Serializing a name and a number cannot fail, so the default is never used.
         let question = serde_json::to_vec(&(binding, requests)).unwrap_or_default();
         if let Err(error) = member.ask(leader, TOPIC, question, WITHIN).await {
             tracing::debug!(%binding, reason = error.reason.as_str(), "the leader does not pace this plan");

@@ -120,7 +120,7 @@ impl Connections {
         let Some(leader) = leader.filter(|it| *it != member.id()) else {
             return self.carry_out(name, order).await;
         };
-        // Plain data: serde_json cannot fail on it.
+        // The request is plain data, so serializing it with serde_json cannot fail.
         let question = serde_json::to_vec(&(name, order)).unwrap_or_default();
         let answer: Answer = match member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
             Ok(answer) => serde_json::from_slice(&answer).unwrap_or_else(|it| Err(it.to_message())),

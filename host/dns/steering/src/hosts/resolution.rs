@@ -22,7 +22,7 @@ const OVERLAP: Duration = Duration::from_secs(10);
 /// must fit its address limit.
 const MAX_ADDRESSES: usize = 8;
 
-/// The resolver's answer for each family, or why there is none.
+/// The resolver's answer for each address family (IPv4, IPv6), or why there is none.
 pub(super) type Answers = BTreeMap<Family, Result<HostAnswer, Message>>;
 
 /// What the leader remembers of a host name from one lookup to the next.

@@ -22,7 +22,7 @@ pub enum LineDataError {
     /// The request does not fit the state of the line source (list of IP networks).
     #[error("{0}")]
     Conflict(Message),
-    /// The same request may succeed later.
+    /// A temporary failure: the same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
     /// The store refused the request, or a stored document cannot be read.

@@ -31,7 +31,8 @@ pub struct LineData {
     pub(crate) current: watch::Sender<Arc<Current>>,
     /// Publishes the table that maps IP addresses to lines. `current` contains it too, but changes more often.
     table: watch::Sender<Arc<LineTable>>,
-    /// Merging takes time and memory, so one task does it and the others wait for its result.
+    /// Held while the imported lists of networks are merged. Merging takes time and memory, so one task does it and the
+    /// others wait for its result.
     refreshing: Arc<Mutex<()>>,
 }
 

@@ -67,7 +67,8 @@ pub(crate) struct Subscription {
 /// One import of a list of IP networks with their ISP lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// A random id for the keys of the chunks, so that two concurrent imports never write the same chunks.
+    /// A random id that is part of the store keys of this import's chunks, so that two concurrent imports never write
+    /// the same keys.
     pub(crate) id: String,
     /// The hash of the packed networks.
     pub(crate) digest: String,

@@ -30,7 +30,7 @@ pub(crate) struct LineJudge {
     /// For each target and line: since when its health verdict has been kept although too few members on the line
     /// report on it.
     lingering: HashMap<(TargetId, LineCode), u64>,
-    /// When a change of only latencies was last stored.
+    /// When health verdicts were last stored although only their latencies had changed.
     latencies_stored_ms: Option<u64>,
     /// The earliest time at which a target's health verdict on an ISP line can change without new check results.
     again_ms: Option<u64>,

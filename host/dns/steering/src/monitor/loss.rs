@@ -37,7 +37,7 @@ pub struct SiteLoss<'a> {
     pub now_ms: u64,
 }
 
-/// The predicted verdicts of the group after the death of a site.
+/// The health check verdicts that the group is predicted to reach at each stage after a site dies.
 pub struct LossVerdicts {
     /// The simulated store snapshot right after a site dies, before any check has failed. The only change is that the
     /// latencies measured by the site's own members are gone. `None` if none of those members checks from an ISP line.

@@ -63,7 +63,8 @@ pub(crate) type Observations = OrdMap<TargetId, TargetObservation>;
 /// The observations in a member's report, by target.
 type Reported = BTreeMap<TargetId, TargetObservation>;
 
-/// A point in the history of one member's observations.
+/// A position in the sequence of changes to one member's health check results, so that a request can ask only for later
+/// changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
     /// A random number that changes when the member starts and when it forgets a target. A request with an outdated
@@ -189,7 +190,7 @@ pub(crate) struct MemberView {
 
 impl MemberView {
     pub(crate) fn question(&self) -> Vec<u8> {
-        // Plain data, so serde_json cannot fail on it.
+        // The cursor is plain data, so serializing it with serde_json cannot fail.
         serde_json::to_vec(&self.cursor).unwrap_or_default()
     }
 

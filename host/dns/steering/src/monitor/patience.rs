@@ -40,9 +40,10 @@ impl Patience {
         all
     }
 
-    /// Adjusts the members' health reports before the vote. A target that times out still counts as up while every
-    /// service that uses it tolerates an outage of that length. Otherwise the outage's length is rounded down to the
-    /// longest tolerance that it has reached. The length is passed on only if `can_store` is set.
+    /// Adjusts the members' health reports, before the vote on each target, for services that tolerate short outages. A
+    /// target that times out still counts as up while every service that uses it tolerates an outage of that length.
+    /// Otherwise the reported length of the outage is rounded down to the longest tolerated duration that it has
+    /// reached. The adjusted reports include that length only if `can_store` is set.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
@@ -99,7 +100,8 @@ fn is_blind(member: &MemberReport, targets: &BTreeMap<TargetId, (Target, Vec<Mes
     addresses.len() > 1
 }
 
-/// The snapshot as it will be if the latest probe results are confirmed. `None` if no verdict would flip.
+/// Predicts the DNS steering snapshot, assuming that further probes confirm the latest probe results. `None` if no
+/// health check target would change between up and down.
 pub(super) fn foreseen(
     snapshot: &SteeringSnapshot,
     reports: &MemberReports,

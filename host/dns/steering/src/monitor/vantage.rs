@@ -30,8 +30,8 @@ pub(crate) struct Vantage(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     groups: Vec<Peers>,
-    /// The targets that this member votes on for its ISP line. Each has its address, and indexes into `groups`: the
-    /// other targets whose probes show whether this member's uplink works.
+    /// The targets that this member votes on for its ISP line. Each has its address, and the indexes of those `groups`
+    /// of other targets whose probes show whether this member's uplink works.
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
     /// The targets whose latest probe succeeded, each with the start time of that probe.
     reached: HashMap<TargetId, Instant>,

@@ -69,7 +69,8 @@ fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     all.iter().rev().nth(all.len() / 2).copied().unwrap_or(0)
 }
 
-/// Records in a verdict how long its target has been silent. Returns `None` if the stored verdict does not change.
+/// Records in a "down" verdict how many seconds its health check target has not answered. Returns `None` if the stored
+/// verdict does not change.
 fn with_silence(
     before: Option<&Verdict>,
     turned: Option<Verdict>,

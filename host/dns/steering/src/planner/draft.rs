@@ -115,7 +115,7 @@ impl ZoneDraft {
         owned.is_some_and(|owned| owned.recognises(&set.data))
     }
 
-    /// The ownership that results from adopting the existing record sets for these desired keys.
+    /// Returns the record sets that Portolan would own after also adopting the existing sets with these `keys`.
     pub fn owning<'a>(&self, keys: impl Iterator<Item = &'a RecordKey>) -> Ownership {
         let mut owned = self.index.owned.clone();
         let existing = keys.filter_map(|key| self.existing(key));

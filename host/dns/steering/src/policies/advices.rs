@@ -16,7 +16,8 @@ impl Advices {
         self.0.get(service).map_or(&Advice::Pending, Arc::as_ref)
     }
 
-    /// Whether `other` is the same shared value (pointer equality), which proves that no advice has changed.
+    /// Whether `other` is the same shared value (pointer equality), which proves that no steering policy's advice has
+    /// changed.
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }

@@ -49,7 +49,7 @@ struct Answer {
     retry: Option<Instant>,
 }
 
-/// The state of the policy calls for one service. Only one call runs at a time.
+/// The state of the calls to one service's steering policy plugin. Only one call runs at a time.
 #[derive(Default)]
 struct Consultation {
     asked: Option<Question>,

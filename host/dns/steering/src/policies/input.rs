@@ -19,7 +19,7 @@ const LATENCY_STEP_MS: u32 = 5;
 /// A latency change of up to 1/`LATENCY_PARTS` of the old latency is ignored as jitter.
 const LATENCY_PARTS: u32 = 5;
 
-/// The input of a policy for one service.
+/// The input that is passed to a steering policy plugin for one DNS service.
 pub(crate) struct Input {
     pub(crate) snapshot: Snapshot,
     offers: BTreeMap<LineCode, Offer>,
@@ -69,8 +69,9 @@ impl Input {
         Self { snapshot, offers }
     }
 
-    /// Keeps the latencies of the previous input, unless they have changed by more than jitter. Rounding alone is not
-    /// enough: a latency at the edge of a step would flip all the time.
+    /// Keeps the latencies that the steering policy got in its previous input, unless they have changed by more than
+    /// jitter. Rounding alone is not enough: a latency near a rounding boundary would keep alternating between two
+    /// values.
     pub(crate) fn steady(&mut self, before: &Snapshot) {
         let lines = BTreeMap::from_iter(before.lines.iter().map(|it| (&it.code, it)));
         for line in &mut self.snapshot.lines {

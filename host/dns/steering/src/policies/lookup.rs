@@ -61,7 +61,8 @@ impl Policies {
         self.tried = Some(version);
     }
 
-    /// The latest advice of all policies. Empty unless this member leads.
+    /// The latest proposals of all steering policies for which sites serve each ISP line. Empty unless this member
+    /// leads.
     pub fn advices(&self) -> Advices {
         self.advices.borrow().clone()
     }

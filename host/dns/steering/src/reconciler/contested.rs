@@ -17,7 +17,7 @@ const REPAIRS: u32 = 3;
 const FORGOTTEN: Duration = Duration::from_secs(3_600);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// The record sets of one zone that were repaired lately.
+/// The record sets of one zone that Portolan has recently had to restore because another writer changed them.
 #[derive(Default)]
 pub(crate) struct ContestedSets(BTreeMap<RecordKey, Repairs>);
 
@@ -28,7 +28,7 @@ struct Repairs {
     pause: Duration,
     /// After this long without a repair, the other writer is assumed to have stopped.
     quiet: Duration,
-    /// The data that the last repair wrote.
+    /// The data that Portolan last wrote to undo an outside change of the record set.
     ours: Option<RecordData>,
     /// Whether a later read of the zone ever showed the record set exactly as Portolan had rewritten it. That proves
     /// that the provider itself does not alter the data.
@@ -44,7 +44,8 @@ fn reason() -> Message {
 }
 
 impl ContestedSets {
-    /// Counts a repair. `interval` is the time between two reads of the zone.
+    /// Records that Portolan has rewritten a record set after an outside change. `interval` is the time between two
+    /// reads of the zone.
     pub(crate) fn record_repair(&mut self, action: &Action, interval: Duration, now: Instant) {
         let before = self.recent(&action.key, now);
         let (count, gap) = before.map_or((1, Duration::ZERO), |it| (it.count + 1, now - it.last));
@@ -88,8 +89,8 @@ impl ContestedSets {
         action.drift && repairs.is_some_and(|it| it.count + 1 >= REPAIRS)
     }
 
-    /// Returns a reason if this change must wait. Only a repeated repair is delayed, and only while the set still gives
-    /// clients some answer.
+    /// Returns a reason if this change must wait because another writer keeps changing the record set. Only a repeated
+    /// rewrite of the same data is delayed, and only while the set still gives clients some answer.
     pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
         action.before.as_ref().filter(|set| set.data.values.iter().any(|it| it.enabled))?;
         let repairs =

@@ -105,7 +105,7 @@ impl ZoneStatuses {
         Ok(())
     }
 
-    /// Forgets the live status of a zone copy whose provider has left.
+    /// Forgets the in-memory status of a zone at a provider that no longer serves the zone.
     pub(crate) fn forget(&self, copy: &ZoneCopy) {
         self.live.lock().remove(copy);
     }

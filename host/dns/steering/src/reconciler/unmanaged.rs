@@ -27,7 +27,8 @@ struct LastWrite {
 }
 
 impl UnmanagedChanges {
-    /// Records that changes of the record sets in `asked` were sent, and that the zone was in the state `before`.
+    /// Records that changes to the record sets in `asked` were sent to the provider. `before` is the zone's content
+    /// before those changes.
     pub(crate) fn record_write(
         &mut self,
         before: Observation,
@@ -65,7 +66,8 @@ impl UnmanagedChanges {
         changed.into_iter().cloned().collect()
     }
 
-    /// The number of consecutive writes after which other record sets changed, if it is too high for a coincidence.
+    /// How many consecutive writes were each followed by changes to record sets that Portolan had not asked to change.
+    /// `None` if that number is still low enough to be a coincidence.
     pub(crate) fn is_no_coincidence(&self) -> Option<u32> {
         (self.in_a_row >= NO_COINCIDENCE).then_some(self.in_a_row)
     }

@@ -20,7 +20,7 @@ use crate::connections::backoff;
 
 /// Tracks the attempts to write one record change that the provider does not show yet.
 struct Attempts {
-    /// The data to be written. If it changes, the count starts again.
+    /// The record data to be written. If it changes, the count of attempts starts again from zero.
     target: Option<RecordData>,
     attempts: u32,
     /// How many of the attempts the provider reported as successful.
@@ -63,7 +63,7 @@ pub(crate) struct ZoneMemory {
 #[derive(Default)]
 pub(crate) struct SortedChanges {
     pub(crate) due: Vec<Action>,
-    /// Changes that wait, and why.
+    /// The keys of the record sets whose changes must wait, each with the reason.
     pub(crate) waiting: Vec<(RecordKey, Message)>,
 }
 
@@ -92,8 +92,8 @@ impl ZoneMemory {
         self.whole.as_ref().filter(|it| it.record_sets >= LARGE)
     }
 
-    /// What to read if something has changed at `names`: only these names in a large zone whose rest is
-    /// known, otherwise the whole zone.
+    /// Decides what to read from the provider after a change at `names`: only these names if the zone is large and its
+    /// other records are already known, otherwise the whole zone.
     pub(crate) fn part(&self, names: BTreeSet<DomainName>) -> Scope {
         let is_little = self.large().is_some_and(|it| {
             let [remote, local] = SETS_PER_NAME;
@@ -197,8 +197,8 @@ impl ZoneMemory {
     /// Returns the record sets that changed together with the last write, although Portolan did not ask for it.
     ///
     /// # Errors
-    /// If this has happened too often to be a coincidence. Each further time, the pause until the next write
-    /// is longer.
+    /// If unrequested changes have followed Portolan's writes too often to be a coincidence. Each further occurrence
+    /// lengthens the pause until the next write.
     pub(crate) fn find_unmanaged_changes(
         &mut self,
         observed: &Observation,
@@ -231,8 +231,9 @@ impl ZoneMemory {
     }
 
     /// Splits a zone's planned record changes into those to send now and those that are backing off. Forgets attempts
-    /// at changes that are not planned any more. A deletion is held back with any other change at its name, which may
-    /// be its replacement. If `is_urgent` accepts a repair of an outside change, it backs off only after a failure.
+    /// at changes that are not planned any more. A deletion waits while another change at the same name waits, because
+    /// that change may create the replacement. A change that undoes somebody else's edit, and for which `is_urgent` is
+    /// true, backs off only after a failure.
     pub(crate) fn sort(
         &mut self,
         scope: &Scope,

@@ -38,7 +38,8 @@ impl<'a> OwnChecks<'a> {
         }
     }
 
-    /// The addresses of a site at which the service of a line is down.
+    /// The addresses of `site` at which this member's own health checks find the service down. `line` identifies the
+    /// service and the address family.
     pub(super) fn down(&self, site: &SiteName, line: &LineKey) -> BTreeSet<String> {
         let each = self.each_address(site, line).into_iter();
         each.flat_map(|(_, each)| each)

@@ -18,8 +18,8 @@ use crate::reconciler::{RecordTroubleKind, ZoneState};
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The largest possible number of tries in this many seconds, when each pause is as short as it can be: half
-/// of 1 s, of 2 s and so on, up to half of a minute.
+/// The largest possible number of attempts within `seconds`, when each backoff pause is as short as it can be: 0.5 s, 1
+/// s, 2 s and so on, up to 30 s.
 fn most_tries(seconds: u64) -> usize {
     let halves_ms = [500, 1_000, 2_000, 4_000, 8_000, 16_000];
     let pauses = halves_ms.into_iter().chain(std::iter::repeat(30_000));

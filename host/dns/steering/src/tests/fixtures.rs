@@ -49,7 +49,7 @@ impl Clusters for FixedClusters {
     }
 }
 
-/// A member with steering on top, and an in-memory provider.
+/// A test setup: one Raft member that runs DNS steering against an in-memory DNS provider.
 pub(crate) struct Rig {
     pub(crate) twin: Arc<Twin>,
     pub(crate) clusters: Arc<FixedClusters>,
@@ -91,7 +91,7 @@ impl Rig {
         rig
     }
 
-    /// Creates a binding `main` that serves these zones.
+    /// Configures a DNS provider account named `main`, which serves these zones from the in-memory test provider.
     pub(crate) async fn bind(&self, zones: &[&str]) {
         let body = json!({"plugin": "twin", "zones": zones});
         let bound = self.steering.catalogue.bindings.put("main", body, None, false);

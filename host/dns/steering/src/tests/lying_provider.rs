@@ -23,7 +23,8 @@ async fn lied_to(lie: impl FnOnce(&Rig)) -> Rig {
     rig
 }
 
-/// Asserts that nothing is written while the provider's answer cannot be true, and that the status gives `reason`.
+/// Asserts that Portolan writes no records while the DNS provider returns impossible data, and that the zone's status
+/// shows an error that contains `reason`.
 async fn is_refused(rig: &Rig, reason: &str) {
     let written = rig.twin.applied().len();
     let work = rig.work();

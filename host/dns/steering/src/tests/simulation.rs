@@ -158,8 +158,8 @@ impl Run {
         }
     }
 
-    /// Assigns the ISP lines to sites. Under Portolan's rule, returns a single assignment. Under the reference rule,
-    /// each live site decides alone, so it returns one for each.
+    /// Assigns the ISP lines to sites. With Portolan's rule, the group decides, so there is a single assignment. With
+    /// the reference rule that the simulation compares it to, each live site decides alone, so there is one for each.
     fn decide_owners(&mut self) -> Vec<Owners> {
         match self.rule {
             Rule::Group => {

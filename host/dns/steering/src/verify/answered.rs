@@ -15,12 +15,13 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Steering;
 
-/// How many of the moved names are queried. The sample is spread evenly, and includes the last name.
+/// How many of the DNS names that a failover has changed are queried to verify it. The sample is spread evenly, and
+/// includes the last name.
 const SAMPLE: usize = 20;
 /// The pause between two checks is the elapsed time divided by this, clamped to `PAUSES`.
 const PRECISION: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// After this long, a failover counts as answered even if some of its names still get wrong answers.
+/// After this long, a failover counts as visible in DNS answers even if some of its names still get wrong answers.
 const STRAGGLERS: Duration = Duration::from_secs(30);
 
 /// The finding that clients get the desired answers after a failover.
@@ -31,7 +32,7 @@ pub struct Answered {
     pub at_ms: u64,
     /// Whether name servers of every provider have confirmed the new answers.
     pub is_confirmed: bool,
-    /// The names that still get another answer.
+    /// The domain names for which the name servers do not give the new answer yet.
     pub except: BTreeSet<DomainName>,
 }
 

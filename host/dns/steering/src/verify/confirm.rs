@@ -20,7 +20,7 @@ const ROUND_POLL: Duration = Duration::from_millis(20);
 /// The time before the provider, or a server, is asked again.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Whether a record set is of a type that services write.
+/// Whether a record set has one of the types that Portolan writes for services: A, AAAA or CNAME.
 pub fn holds_addresses(key: &RecordKey) -> bool {
     ["A", "AAAA", "CNAME"].iter().any(|it| key.rtype.is(it))
 }
@@ -143,7 +143,7 @@ fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option
     ))
 }
 
-/// Waits for the next attempt, or fails with the reason if there is no time for one.
+/// Waits before the next attempt, or fails with `reason` if that attempt would start after `deadline`.
 async fn pause(reason: Message, deadline: Instant) -> Result<(), SteeringError> {
     if Instant::now() + RETRY > deadline {
         return Err(SteeringError::Unavailable(reason));

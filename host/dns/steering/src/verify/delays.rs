@@ -87,7 +87,8 @@ impl Samples {
     }
 }
 
-/// Measures the propagation delay of the changes that reconcile rounds offer. It never returns.
+/// Measures how long the record changes that reconcile rounds submit as samples take to reach the name servers. It
+/// never returns.
 pub(crate) async fn measure_delays(parent: &Arc<ZoneVerifier>) {
     let (samples, mut tasks) = (&parent.inboxes.samples, JoinSet::new());
     loop {

@@ -135,8 +135,8 @@ impl Simulator {
         self.after(0, Event::Arrive(write, None));
     }
 
-    /// Forges a heartbeat without the signing key. It has the highest sequence number, acknowledges all other
-    /// heartbeats, and asks for lines.
+    /// Forges a site's heartbeat TXT record without the signing key. The forgery has the highest sequence number,
+    /// acknowledges all other sites' heartbeats, and asks to serve DNS lines.
     fn forged(&mut self, at: usize) -> String {
         let site = &self.setup.sites[at];
         let known = self.recorded.last().map_or("", |(_, text)| text.as_str());

@@ -49,7 +49,7 @@ pub(crate) struct Provider {
     pub(crate) own_writes: Vec<(u64, Vec<String>)>,
 }
 
-/// A change that reaches the provider.
+/// A write request that reaches the simulated DNS provider.
 #[derive(Debug, Clone)]
 pub(crate) enum Write {
     Value {

@@ -16,7 +16,7 @@ use crate::{
     Verdicts,
 };
 
-/// How a member reaches the provider.
+/// The state of the simulated network link between a member and the DNS provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Link {
     Good,

@@ -104,7 +104,7 @@ pub(crate) fn whole_number(text: &str) -> Result<u32, Message> {
     number.ok_or_else(|| message!("import-not-whole-number", "`{text}` is not a whole number"))
 }
 
-/// A number of seconds, or a time as the consoles show it: `10分钟`, `1 hour`.
+/// Parses a number of seconds, or a duration as DNS vendors' web consoles show it: `10分钟`, `1 hour`.
 pub(super) fn seconds(text: &str) -> Result<i64, Message> {
     if let Some(number) = scientific(text) {
         return Ok(number.into());

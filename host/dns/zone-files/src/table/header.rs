@@ -92,8 +92,8 @@ impl<'a> Header<'a> {
     /// Recognises a row as a header. `None` unless it names at least three known columns, including the type or the
     /// value.
     pub(super) fn of(row: &'a Row) -> Option<Self> {
-        // Reject a row with a number, such as a record's TTL, first. This runs for every row, and is quicker than
-        // looking up all column names.
+        // A row with a number, such as a record's TTL, is not a header. Test that first, because this runs for every
+        // row, and it is quicker than looking up all column names.
         let is_number = |text: &str| text.parse::<u32>().is_ok();
         if row.cells.iter().any(|cell| is_number(&cell.text)) {
             return None;

@@ -33,7 +33,8 @@ pub(super) struct RowRecord {
     pub(super) place: Place,
 }
 
-/// What a row stands for.
+/// How a row of an imported table is interpreted: as DNS records, as URL forwarding, or as a record that the provider
+/// manages.
 pub(super) enum RowMeaning {
     /// DNS records: one for each line of text in the row's value cell.
     Records(Vec<RowRecord>),

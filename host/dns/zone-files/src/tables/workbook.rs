@@ -85,7 +85,8 @@ fn read_xlsx(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
     Ok(sheets)
 }
 
-/// Checks the number of each element in [`COLLECTED`] against its limit, before the library loads them.
+/// Counts how often each XML element in [`COLLECTED`] occurs and checks the count against its limit, before the
+/// workbook library loads those elements into memory.
 fn check_collections(xml: &[u8]) -> Result<(), TableError> {
     let mut counts = [0; COLLECTED.len()];
     for tag in xml.split(|byte| *byte == b'<').filter(|it| !it.starts_with(b"/")) {

@@ -12,7 +12,7 @@ pub(super) const AUTOMATIC: u32 = 1;
 /// The TTL that Cloudflare serves for "automatic", in seconds.
 pub(super) const AUTOMATIC_SECONDS: u32 = 300;
 
-/// Whether an entry shows that its file is from Cloudflare.
+/// Whether this entry of a zone file shows that the file was exported from Cloudflare.
 pub(super) fn is_of_cloudflare(entry: &Entry<'_>) -> bool {
     let Entry::Record(record, comment) = entry else {
         return false;

@@ -24,11 +24,11 @@ pub struct Authorities {
     pub(crate) signing: Fingerprint,
     /// The authorities that members trust, oldest first; never empty. There are two during a rotation.
     trusted: Vec<SealedAuthority>,
-    /// How many authorities the group has had.
+    /// How many certificate authorities the group has created so far.
     founded: u32,
 }
 
-/// An authority with its sealed key.
+/// A certificate authority with its encrypted private key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct SealedAuthority {
     fingerprint: Fingerprint,

@@ -98,7 +98,8 @@ impl Group {
     }
 }
 
-/// Whether a certificate was issued by this authority for these names, and is current.
+/// Whether a certificate was issued by the authority `signing` for `names`, is already valid, and has more than a third
+/// of its lifetime left.
 fn is_good(identity: &Identity, names: &[String], signing: Fingerprint, now_ms: u64) -> bool {
     let lasts = |info: CertificateInfo| info.names == names && is_current(&info, now_ms);
     identity.issuer() == Some(signing)

@@ -8,7 +8,7 @@ use std::io;
 use portolan_types::{Message, message};
 use rustls::CertificateError;
 
-/// How far clocks may differ, in milliseconds.
+/// How far a new member's clock may differ from its group's clock, in milliseconds.
 const TOLERANCE_MS: u64 = 86_400_000;
 
 /// Explains why another machine's certificate was refused, if the reason is that it has expired or is not valid yet.

@@ -48,7 +48,7 @@ impl Tls {
         Self(Arc::new(TlsState { options, current: watch::Sender::new(Arc::default()) }))
     }
 
-    /// The certificate for clients of the API.
+    /// The certificate and key that this member presents to clients of the API.
     pub fn certified(&self) -> Option<Arc<CertifiedKey>> {
         self.0.current.borrow().certified.clone()
     }

@@ -22,7 +22,7 @@ const KEY: &str = "member.key";
 /// The file that holds a new group's certificate authority, with its private key encrypted.
 const FOUNDED: &str = "founded.json";
 
-/// The directory `tls`.
+/// The directory `tls` in the member's data directory, which holds its certificate files.
 pub(crate) struct TlsDir(PathBuf);
 
 impl TlsDir {

@@ -223,7 +223,8 @@ async fn note_founding(member: &Member) -> Result<(), DocumentError> {
 }
 
 impl CertificateManager<'_> {
-    /// The authorities in the store. They may belong to the group that this one was recovered from.
+    /// Loads the certificate authorities from the store. If this Raft group was recovered from an earlier group, they
+    /// may still be those of the earlier group.
     pub(crate) async fn authorities(
         self,
         consistency: Consistency,

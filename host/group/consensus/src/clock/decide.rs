@@ -48,7 +48,7 @@ impl Comparison {
     }
 }
 
-/// The state that a member keeps from one clock comparison to the next.
+/// The state that a member keeps between comparisons of its clock with the voters' clocks.
 #[derive(Default)]
 pub(super) struct Timekeeper {
     /// Whether the member's time has agreed with a majority since its start.
@@ -58,7 +58,8 @@ pub(super) struct Timekeeper {
 }
 
 impl Timekeeper {
-    /// Decides by how many milliseconds the member shifts its time.
+    /// Decides by how many milliseconds this member shifts the time that it currently uses, based on a comparison of
+    /// its clock with the voters' clocks.
     pub(super) fn decide(&mut self, clocks: &Comparison, uptime: Duration) -> i64 {
         let mut confirmed = clocks.others.iter().filter_map(|it| it.confirmed_ms);
         let (majority, step) = (clocks.majority_ms(), self.step.take());

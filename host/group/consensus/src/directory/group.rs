@@ -128,8 +128,8 @@ impl Group {
         *self.pending_move.lock() = None;
     }
 
-    /// Why the group does not know this member's address yet. Until it does, the member takes no part in
-    /// elections.
+    /// If this member has moved to a new address that the group has not recorded yet, the reason why. Until the address
+    /// is recorded, the member takes no part in elections.
     pub(crate) fn pending_move(&self) -> Option<String> {
         self.pending_move.lock().clone()
     }

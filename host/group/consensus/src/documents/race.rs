@@ -60,7 +60,8 @@ impl Contention {
 pub async fn until_settled<T, E, F, A>(mut attempt: F) -> Result<T, E>
 where
     E: LostRace,
-    // Not `AsyncFnMut`: its future cannot be shown to be `Send`, which the API's handlers must be.
+    // The bound is not `AsyncFnMut`, because the compiler cannot prove that its future is `Send`, and the futures of
+    // the API's handlers must be `Send`.
     F: FnMut() -> A,
     A: Future<Output = Result<T, E>>,
 {

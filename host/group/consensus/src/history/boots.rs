@@ -109,7 +109,8 @@ pub(crate) async fn report(member: WeakMember, boot: Boot) {
         match record_boot(&member, boot).await {
             Ok(true) => return group.history.mark_recorded(),
             Ok(false) => return member.lifecycle().fail(group.old_copy().to_string()),
-            // Without a leader, it is still unknown whether the directory is an old copy, so try again.
+            // Without a leader, the group cannot say whether this member's data directory is an outdated copy, so try
+            // again.
             Err(_) => {}
         }
         drop(member);

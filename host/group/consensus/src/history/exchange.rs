@@ -27,7 +27,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(PartialEq)]
 enum ExchangeOutcome {
     Nothing,
-    /// The member answered with its summary, or with an error.
+    /// The other member answered with a summary of its Raft history, or with an error.
     Answer,
     /// The other member knows of a start of this member that this data directory does not know, so the directory is an
     /// old copy.

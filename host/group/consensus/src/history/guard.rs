@@ -11,7 +11,8 @@ use crate::error::Error;
 use crate::member::Core;
 
 impl HistoryChecker {
-    /// The refusal for a candidate that lacks an entry known to be committed; `None` for other candidates.
+    /// Returns a rejected vote if a Raft candidate's log lacks an entry that is known to be committed. `None` for other
+    /// candidates.
     pub(crate) fn refuse_candidate(
         &self,
         core: &Core,

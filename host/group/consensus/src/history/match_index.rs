@@ -32,7 +32,8 @@ const TORN: u64 = 16;
 /// committed may be lost without harm.
 type Indexes = BTreeMap<MemberId, u64>;
 
-/// The match indexes that this member has seen as the leader, or has copied from a leader.
+/// For each member, the highest Raft log index that it is known to hold (its match index). This member has either seen
+/// these as the leader, or copied them from a leader.
 #[derive(Default)]
 pub(crate) struct MatchIndexes(Mutex<Indexes>);
 

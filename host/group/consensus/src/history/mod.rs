@@ -1,8 +1,8 @@
 //! Protects the group's history from a member that has forgotten a part of it.
 //!
 //! Raft assumes that a member keeps what it has acknowledged. A member started from an old copy of its data directory
-//! has not, and looks like a member that was merely down. Together with a member that lags, it can form a majority that
-//! lacks committed entries.
+//! breaks that assumption, yet looks like a member that was merely down. Together with a member that lags, it can form
+//! a majority that lacks committed entries.
 //!
 //! - A starting member exchanges a [`summary`] with every other member ([`exchange`]). It exits if another member knows
 //!   a later boot of it ([`crate::history::boots`]), or knows that it had more entries
@@ -49,7 +49,8 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Creates the history state of a starting member, with the divergence that its directory has recorded, if any.
+    /// Creates the history state of a starting member. `divergence` is set if its data directory records that its
+    /// history has diverged from the group's.
     pub(crate) fn new(divergence: Option<Divergence>) -> Self {
         Self { divergence: RwLock::new(divergence), ..Self::default() }
     }

@@ -70,7 +70,7 @@ pub(crate) struct HistoryChecker {
     pub(super) log: LogStore,
     pub(super) store: Arc<Store>,
     started_ms: u64,
-    /// The last entry that this member had when it started.
+    /// The id of the last Raft log entry that this member had when it started.
     started_with: Option<LogId>,
 }
 
@@ -157,7 +157,8 @@ impl HistoryChecker {
             || theirs.has_missed(ours)
     }
 
-    /// Whether the entry that this member has applied and the entry `other` cannot be in the same log.
+    /// Whether the Raft log entries `applied`, which this member has applied, and `other` cannot both belong to the
+    /// same log.
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {

@@ -105,7 +105,8 @@ impl DiskBudget {
         Ok(DiskRoom { expendable: room.expendable + kept, ..room })
     }
 
-    /// How many bytes are missing in `dir` for a new file of `bytes`, which replaces a file of `replaced` bytes.
+    /// How many more bytes of disk space `dir` would need for a new file of `bytes` bytes that replaces a file of
+    /// `replaced` bytes.
     fn shortfall(&self, dir: &Path, bytes: u64, replaced: u64) -> io::Result<u64> {
         if device_of(dir) != device_of(&self.data) {
             return Ok((bytes + MIN_FREE_BYTES as u64).saturating_sub(size_and_free(dir)?.1));

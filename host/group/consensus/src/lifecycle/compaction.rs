@@ -40,7 +40,8 @@ pub(crate) async fn follow(member: WeakMember) {
     }
 }
 
-/// The last entry to purge, if the log is too long. Half of the allowed bytes stay, for members that lag.
+/// The index up to which the Raft log should be purged, if it is too long. A purge for size keeps half of the allowed
+/// bytes, so that lagging members can still catch up from the log.
 fn purge_point(member: &Member, applied: u64) -> Option<u64> {
     let core = member.core();
     let purged = core.log.purged().map_or(0, |id| id.index);

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::room;
 use crate::member::WeakMember;
 
-/// How often the directory is checked.
+/// How often the member's data directory is checked for faults.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A fault of the data directory is reported only once it has lasted this long.
 const SUSTAINED: Duration = Duration::from_secs(10);

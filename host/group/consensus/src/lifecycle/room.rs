@@ -56,7 +56,8 @@ impl DiskRoom {
         capacity(self.space())
     }
 
-    /// Whether less than a fifth is free, or the live data has reached 80 % of the capacity.
+    /// Whether the disk is nearly full: less than a fifth of it and less than `PLENTY` is free, or the store's live
+    /// data has reached 80 % of what the disk can hold.
     pub fn is_nearly_full(self, live: u64) -> bool {
         self.free + self.expendable < (self.total / 5).min(PLENTY)
             || live >= self.capacity() / 5 * 4
@@ -180,7 +181,8 @@ pub(crate) async fn update(member: &Member, room: DiskRoom) {
         && room.capacity() < member.0.limits.max_live_bytes
     {
         let told = postcard::to_stdvec(&(member.id(), room.space())).unwrap_or_default();
-        // Ignore an error: a leader of an older release does not know the topic, and works without the report.
+        // Ignore an error: a leader of an older release does not know this kind of request, and works without the disk
+        // space report.
         let _ = member.ask(leader, TOPIC, told, BELIEVED_FOR / 4).await;
     }
 }

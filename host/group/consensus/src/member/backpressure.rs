@@ -18,9 +18,10 @@ use crate::peers::Link;
 const TOPIC: &str = "admission";
 /// How long a write may take to reach a majority, including the writes queued before it.
 const CARRIED_WITHIN: Duration = Duration::from_secs(30);
-/// A write of at most this size is never refused for a slow link.
+/// A write of at most this many bytes is never refused on the grounds that the links between members are too slow.
 const SMALL: u64 = 16 << 10;
-/// How many bytes may be queued without measuring the links.
+/// How many bytes of writes may be queued for replication before the throughput of the links to other members has to be
+/// measured.
 const UNMEASURED: u64 = 512 << 10;
 /// To predict how long queued writes take to send, a link's throughput must have been measured on at least
 /// 1/`SAMPLE_SHARE` as many bytes. A smaller sample would overestimate it, because short bursts are faster.
@@ -95,7 +96,8 @@ impl Route {
     }
 }
 
-/// The largest value such that, in every set, a majority of the members has an `amount_of` at least that high.
+/// The largest value that a majority of the members in each of the `sets` reaches or exceeds, as measured by
+/// `amount_of`.
 fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
     let of_set = |set: &BTreeSet<MemberId>| {
         let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();

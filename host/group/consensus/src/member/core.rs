@@ -59,8 +59,8 @@ impl Core {
         self.raft.metrics().borrow_watched().membership_config.membership().clone()
     }
 
-    /// The error for requests if the group continues without this member; none while it belongs to the
-    /// group.
+    /// The error that requests get once this member has been removed from the Raft group. `None` while it still belongs
+    /// to the group.
     pub(crate) fn removed(&self) -> Option<Error> {
         let (id, members) = (self.id(), self.group.removed_from()?);
         Some(Error::Removed { id, members })

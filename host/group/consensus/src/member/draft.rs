@@ -41,7 +41,7 @@ impl Member {
     /// group has acknowledged.
     ///
     /// # Errors
-    /// As a linearizable read ([`Member::get`]).
+    /// The same errors as for a linearizable read with [`Member::get`].
     pub async fn draft(&self) -> Result<StoreDraft, Error> {
         let base = self.state(Consistency::Linearizable).await?;
         let now = Savepoint { state: base.clone(), transactions: 0, bytes: 0 };

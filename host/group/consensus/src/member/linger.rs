@@ -45,7 +45,8 @@ impl LastRound {
 }
 
 impl Linger {
-    /// Records that a round of replication has ended, and that its `answered` writers have their results.
+    /// Records that the replication of a batch of writes has ended. `answered` is the number of writers that have
+    /// received their results.
     pub(super) fn round_ended(&mut self, began: Instant, answered: usize, queued: usize) {
         let ended = Instant::now();
         let last = LastRound { took: ended - began, ended, answered, queued };

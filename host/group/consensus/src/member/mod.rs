@@ -294,7 +294,7 @@ impl Member {
     /// Everything in the store, including all that was acknowledged before this call.
     ///
     /// # Errors
-    /// As a linearizable read ([`Member::get`]).
+    /// The same errors as for a linearizable read with [`Member::get`].
     pub async fn contents(&self) -> Result<Contents, Error> {
         self.catch_up(Consistency::Linearizable).await?;
         Ok(Contents(self.core().store.image().0))

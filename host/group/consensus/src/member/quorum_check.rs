@@ -71,8 +71,8 @@ impl Claim {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }
 
-    /// Asks voters whether they still follow this leader. Returns the first to answer that form a majority with the
-    /// leader; `None` if too few of `asked` follow it.
+    /// Asks the voters in `asked` (all voters if `None`) whether they still follow this leader. Returns those that have
+    /// confirmed, as soon as they and the leader form a majority. `None` if too few confirm.
     async fn confirm(&self, core: &Core, asked: Option<&[MemberId]>) -> Option<Vec<MemberId>> {
         let question = postcard::to_stdvec(&(self.vote, self.committed)).ok()?;
         let question = &RpcRequest::new(TOPIC, question);
@@ -133,7 +133,8 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Whether this member follows the leader with this vote, and shares that leader's history.
+/// Whether this member's stored Raft vote equals the leader's `vote`, and its log does not contradict the leader's
+/// committed entry.
 fn follows(member: &Member, (vote, committed): (Vote, LogId)) -> bool {
     let heartbeat = AppendEntriesRequest {
         vote,

@@ -14,7 +14,7 @@ const RESERVE_PART: u64 = 8;
 /// The minimum extra space, in bytes, that the daemon's internal data gets on top of the store's size limit. It is
 /// larger than the audit log's default size, because any client can fill that log.
 const MIN_RESERVE: u64 = 256 << 20;
-/// From this share of the limit on, the store is nearly full.
+/// The store counts as nearly full once it has used this percentage of its size limit.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
 /// How full the store is.

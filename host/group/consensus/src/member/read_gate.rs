@@ -10,7 +10,7 @@ use crate::error::Error;
 /// A waiting read; it receives the index of the entry that must be applied first.
 pub(crate) type PendingRead = oneshot::Sender<Result<u64, Error>>;
 
-/// The queue of waiting reads.
+/// The queue of linearizable reads that wait for a read index.
 pub(crate) struct ReadGate {
     waiters: mpsc::UnboundedSender<PendingRead>,
 }

@@ -24,7 +24,7 @@ pub struct WorkerView {
     pub progress: Option<String>,
 }
 
-/// Why a worker fails.
+/// Why one of the leader's background tasks keeps failing, and since when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerFailure {
     /// The last error.
@@ -90,7 +90,7 @@ impl Worker {
         }
     }
 
-    /// Reports how many of all tasks are under way.
+    /// Reports the worker's progress: `under_way` of its `all` tasks are running.
     pub fn progress(&self, under_way: usize, all: usize) {
         let text = (all > 0).then(|| format!("{under_way} of {all} under way"));
         self.view.lock().progress = text;

@@ -274,7 +274,7 @@ async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Opti
     answer.and_then(|answer| postcard::from_bytes(&answer).ok()) != Some(boot)
 }
 
-/// The message that says why a moved member takes no part in the group yet.
+/// The message that says why a member whose address has changed does not take part in the group yet.
 fn pending_reason(group: &Group, old: &str, reason: &str) -> String {
     format!(
         "member {} has moved from {old} to {}, and the group does not know that yet: {reason}",

@@ -11,7 +11,7 @@ use portolan_types::message;
 use crate::error::Error;
 use crate::member::Core;
 
-/// How long members may take to answer and to catch up before a change is refused.
+/// How long members may take to answer and to catch up before a membership change is refused.
 const FIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a learner may take to catch up in one attempt; the requester tries again.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(25);
@@ -30,8 +30,8 @@ struct Progress {
     matched: u64,
 }
 
-/// Waits until `wanted` could work as the voters. If they cannot, the error names the member that
-/// prevents it.
+/// Waits until the members in `wanted` are responsive and up to date enough to be the Raft voters. If they are not, the
+/// error names the member that prevents it.
 pub(crate) async fn wait_until_fit(
     core: &Core,
     present: &Membership,

@@ -20,7 +20,7 @@ use crate::upgrade::Feature;
 
 const PREFIX: &str = "members/";
 
-/// The data directory that an id was given to.
+/// The stored record of which data directory a member id was assigned to.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Registration {
     /// The identity of the data directory; `None` if the member was added by a release that did not record such

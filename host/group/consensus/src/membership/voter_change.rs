@@ -73,7 +73,8 @@ impl Goal {
     fn next_step(&self, membership: &Membership, leader: MemberId) -> Option<VoterStep> {
         let present: BTreeSet<MemberId> = membership.voter_ids().collect();
         let mut voters = self.voters.clone();
-        // Hand over before the leader is left out of the voters, or it would not learn the outcome of its last writes.
+        // Transfer leadership before the leader is removed from the voters. Otherwise it would not learn the outcome of
+        // its last writes.
         if voters.insert(leader) && !self.voters.is_disjoint(&present) {
             return Some(VoterStep::HandOver);
         }

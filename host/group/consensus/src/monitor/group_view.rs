@@ -66,7 +66,8 @@ impl GroupView {
         self.voters.iter().any(|voters| voters.contains(&id))
     }
 
-    /// Whether a majority answered this leader within this time. A sole voter is always its own majority.
+    /// Whether a majority of the voters has answered this leader within the last `within_ms` milliseconds. A sole voter
+    /// is always its own majority.
     pub fn has_quorum(&self, within_ms: u64) -> bool {
         let hears = |id: &MemberId| {
             let mut members = self.members.iter();

@@ -12,7 +12,7 @@ use crate::member::{Member, WeakMember};
 
 /// How often the round trip to each member is measured.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long an answer may take.
+/// How long to wait for another member's answer when measuring the round trip to it.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How many of the latest measurements are kept: those of about a minute.
 const MAX_SAMPLES: usize = 60;
@@ -61,7 +61,8 @@ pub(crate) async fn measure(member: WeakMember) {
     }
 }
 
-/// Times a request for its identity to each other member, which answers without its disk or its Raft core.
+/// Measures the round-trip time to each other member, with a request for that member's identity. A member answers this
+/// request without using its disk or its Raft core.
 async fn ask_all(member: &Member) {
     let links = member.core().links();
     let asked = links.iter().map(|(id, link)| async move {

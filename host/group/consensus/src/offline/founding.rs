@@ -13,7 +13,7 @@ use crate::error::StartError;
 /// The id of a founding member that was given none.
 const FIRST_ID: MemberId = 1;
 
-/// An empty data directory, held while a group is founded in it.
+/// An empty data directory that is reserved while a new Raft group is created in it.
 pub struct Founding {
     dir: DataDir,
 }
@@ -79,7 +79,7 @@ pub(crate) fn found_in(
     file.alone = true;
     dir.write_key(&key)?;
     dir.tls()?.write_founded(&authorities)?;
-    // Write `member.json` last, because it makes the directory a member's.
+    // Write `member.json` last, because its presence marks the directory as a member's data directory.
     dir.write_member(&file)?;
     Ok((file, key, authorities.signing))
 }

@@ -26,7 +26,7 @@ const OF_MEMBERS: [&str; 4] = ["members/", "runs/", "tls/", "cluster-key"];
 /// The directory entries that do not count as data when checking that a directory is empty.
 const NO_DATA: [&str; 2] = ["LOCK", "lost+found"];
 
-/// The data of a group that is about to be founded.
+/// The store contents that are restored from a backup, with which a new group will be founded.
 #[derive(Default)]
 pub struct Restoration {
     state: State,

@@ -97,7 +97,8 @@ impl Connection {
         self.waiting.lock().is_some() && !self.wire.is_closed()
     }
 
-    /// Sends a request and waits for the reply. The time that long frames take to travel does not count.
+    /// Sends a request and waits for the reply. The deadline is extended while a large request is still being
+    /// transferred.
     pub(super) async fn call<M: PeerRequest>(
         &self,
         message: &M,

@@ -57,7 +57,7 @@ pub(crate) struct Link {
     opening: tokio::sync::Mutex<()>,
     /// Why the daemon at the address refuses this member, or is not the expected member.
     refusal: Mutex<Option<Message>>,
-    /// Whether the member has refused this member's last attempt to connect in plaintext.
+    /// Whether the member at the other end of the link refused the last attempt to connect in plaintext.
     refuses_plaintext: AtomicBool,
     /// This member's TLS credentials; without them, the link uses plaintext.
     tls: Option<Tls>,

@@ -38,7 +38,7 @@ macro_rules! messages {
             const NAME: &'static str = $name;
         })*
 
-        /// The names of all messages.
+        /// The names of all types of request that members send to one another.
         #[cfg(test)]
         pub(crate) const NAMES: &[&str] = &[$($name),*];
     };
@@ -66,15 +66,15 @@ pub(crate) struct Hello {
     pub from: Option<PeerIdentity>,
     /// The sender's group; none if it belongs to none.
     pub cluster: Option<ClusterId>,
-    /// The expected member; none if the sender does not know.
+    /// The member that the sender expects to reach; `None` if the sender does not know.
     pub to: Option<MemberId>,
-    /// The expected data directory; none if the sender does not know.
+    /// The id of the data directory that the sender expects the receiver to have; none if the sender does not know.
     pub incarnation: Option<Incarnation>,
     #[serde(with = "as_json")]
     pub versions: Versions,
 }
 
-/// A member as it introduces itself.
+/// The id and address with which a member introduces itself to another member.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PeerIdentity {
     pub id: MemberId,

@@ -14,7 +14,8 @@ use tokio::time::{Instant, timeout};
 /// If two append requests with entries are less than this apart, the link counts as busy. A request that only updates
 /// the commit index is then held briefly, so that the next entries can carry that update.
 const CLOSELY: Duration = Duration::from_millis(5);
-/// How long a message with only a commit index is held back to wait for entries.
+/// How long a Raft append request that only updates the commit index is held back, so that a request with new log
+/// entries can carry the update instead.
 const HELD_FOR: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The most refusals that are logged in a minute. More would not help, and could fill the disk.
+/// The maximum number of refused connections and requests that are logged per minute. More would not help, and could
+/// fill the disk.
 const LINES: u64 = 30;
 const PERIOD: Duration = Duration::from_secs(60);
 
@@ -44,7 +45,8 @@ impl Default for RefusalLog {
 }
 
 impl LineBudget {
-    /// Applies the rate limit. If a line may be written, returns how many refusals were omitted before it.
+    /// Applies the rate limit for logging refusals. If a log line may be written now, returns how many refusals went
+    /// unlogged since the previous line.
     fn admit(&mut self) -> Option<u64> {
         if self.began.elapsed() >= PERIOD {
             self.began = Instant::now();

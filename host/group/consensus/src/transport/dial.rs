@@ -82,7 +82,7 @@ async fn ask_to_upgrade(stream: TcpStream, host: &str) -> io::Result<Response<In
     sender.send_request(request).await.map_err(io::Error::other)
 }
 
-/// The error for a server that does not switch to the protocol.
+/// Builds the error for a server that refuses to upgrade the HTTP connection to the protocol between members.
 async fn refusal(response: Response<Incoming>) -> io::Error {
     let status = response.status();
     let body = Limited::new(response.into_body(), LONGEST_REFUSAL).collect();

@@ -19,7 +19,7 @@ pub(super) const MAX_BODY: usize = 256 << 20;
 /// Whether a frame is a request or a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
-    /// Sent by the member that has opened the connection.
+    /// The frame is a request, sent by the member that opened the connection.
     Request,
     /// Sent to the member that has opened the connection.
     Reply,

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 const TARGET_DELAY: Duration = Duration::from_millis(50);
 /// The smallest send window in bytes, which is also the initial window after an idle period.
 const MIN_WINDOW: usize = 16 << 10;
-/// By how many bytes the send window may exceed what the round trip needs. A link that slows down suddenly has this
-/// much to drain.
+/// By how many bytes the send window may exceed the amount that keeps the link busy for one round trip. If the link
+/// suddenly slows down, this much extra data is queued on it.
 const HEADROOM: f64 = (256 << 10) as f64;
 /// The smallest and the largest size of a fragment, in bytes.
 pub(super) const MIN_FRAGMENT: usize = 4 << 10;
@@ -23,7 +23,7 @@ const MAX_FRAGMENT: usize = 64 << 10;
 const FRAGMENT_TIME: Duration = Duration::from_millis(5);
 /// After this long without data, the send window is reset to its minimum.
 const IDLE: Duration = Duration::from_secs(2);
-/// After this long without data, the measured rate is discarded.
+/// After this long without data on a connection, its measured throughput is discarded.
 const RATE_LASTS: Duration = Duration::from_secs(10);
 /// A connection's throughput is estimated from running totals of bytes and time. Both totals are halved when they reach
 /// `RATE_TIME` or `RATE_BYTES`, so that old measurements fade.
@@ -33,7 +33,7 @@ const RATE_BYTES: u64 = 4 << 20;
 /// The measured throughput of a connection: a number of bytes and the time that they took.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Rate {
-    /// How many bytes were measured.
+    /// The number of transferred bytes on which this measurement of the connection's speed is based.
     pub bytes: u64,
     time: Duration,
 }
@@ -86,7 +86,8 @@ pub(super) struct Window {
     base: Duration,
     round: Round,
     rate: Rate,
-    /// When data last made progress: the time of the last receipt, or of the first fragment after a pause.
+    /// When the transfer last made progress: the time of the last acknowledgement, or of the first fragment sent after
+    /// a pause.
     moved: Instant,
 }
 

@@ -261,8 +261,8 @@ async fn write_all(
         }
         io.flush().await?;
     }
-    // The connection is closing, so send the remaining fragments regardless of the send window: acknowledgements are
-    // not read any more, and no short frame can be delayed.
+    // The connection is closing, so send the remaining fragments regardless of the send window. Acknowledgements are
+    // not read any more, and there are no more short frames that the fragments could delay.
     let rest = || shared.transfers.lock().cut(BUFFER);
     while let Some(fragment) = rest() {
         io.write_all(&fragment.encode()).await?;

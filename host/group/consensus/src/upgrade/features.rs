@@ -222,7 +222,7 @@ impl Member {
         }
     }
 
-    /// Whether the release that has founded the group had a feature.
+    /// Whether the Portolan release with which the group was created already had this feature.
     pub fn was_founded_with(&self, feature: Feature) -> bool {
         let founder = self
             .peek(Space::System, FOUNDED)

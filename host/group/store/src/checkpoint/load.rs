@@ -14,7 +14,7 @@ use crate::types::{Key, Record, Space};
 /// How many bytes of rows are sorted at once. Three such batches are in memory beside the state.
 const BATCH_BYTES: usize = if cfg!(test) { 256 << 10 } else { 16 << 20 };
 
-/// The rows of each space, in the order of the file.
+/// A batch of rows read from the checkpoint file: one list for each keyspace, in the order of the file.
 type Batch = [Vec<(Key, Option<Record>)>; Space::ALL.len()];
 
 pub(super) fn load(path: &Path, extent: Extent) -> Result<(RowsFile, State), CheckpointError> {

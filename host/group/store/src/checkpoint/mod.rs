@@ -32,7 +32,7 @@ const CATALOGUE: &str = "catalogue";
 const ROWS: &str = "rows-";
 const DAMAGED: &str = "damaged-";
 
-/// An open checkpoint.
+/// An open checkpoint: the on-disk copy of the store's state.
 pub struct Checkpoint {
     root: PathBuf,
     catalogue: Catalogue,

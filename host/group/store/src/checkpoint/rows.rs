@@ -28,7 +28,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Extent {
     pub(super) bytes: u64,
-    /// A hash chain over the checksums of all frames in the extent.
+    /// A hash chain over the checksums of all frames in the valid part of the checkpoint's rows file.
     chain: u64,
 }
 
@@ -37,7 +37,7 @@ impl Extent {
         self.bytes.max(MAGIC.len() as u64)
     }
 
-    /// This valid part of the checkpoint's rows file, extended by one more frame of rows.
+    /// Returns the valid part of the checkpoint's rows file as it is after one more frame of rows is appended.
     fn and(self, frame: usize, crc: u32) -> Self {
         Self {
             bytes: self.start() + frame as u64,

@@ -46,7 +46,7 @@ impl raft_log::Types for LogTypes {
 pub(super) enum FsyncWaiter {
     /// openraft waits for appended entries.
     Raft(IOFlushed<TypeConfig>),
-    /// A task of this crate waits for a vote, a truncation or a purge.
+    /// A task of this crate waits for a Raft vote, a log truncation or a log purge to reach the disk.
     Task(oneshot::Sender<io::Result<()>>),
 }
 
@@ -83,7 +83,7 @@ pub struct Fsyncs {
     pub are_skipped: bool,
 }
 
-/// The log and its group commit.
+/// The Raft log, together with the state for group commit, in which one fsync serves several waiting writes.
 pub(super) struct SharedLog {
     log: Arc<Mutex<RaftLog<LogTypes>>>,
     flusher: Arc<Flusher>,
@@ -163,7 +163,7 @@ fn begin(flusher: &Arc<Flusher>, log: &Arc<Mutex<RaftLog<LogTypes>>>) {
     }
 }
 
-/// One fsync, on its way through `raft-log`'s thread.
+/// An fsync that was requested from the thread of `raft-log` and has not completed yet.
 pub(crate) struct PendingFsync {
     flusher: Arc<Flusher>,
     /// A weak reference, because the log's own thread must never be the one that drops the log (see the drop of

@@ -184,7 +184,7 @@ pub struct InventoryWriter {
     file_bytes: u64,
     /// The offset at which the newest log file began when it was last checked.
     newest: Mutex<u64>,
-    /// What the log is known to hold on disk. This may not be written to `log.json` yet.
+    /// The record of what the Raft log is known to hold on disk. It may be newer than the copy in `log.json`.
     synced: Mutex<Inventory>,
     /// The current content of `log.json`; locked while the file is written.
     written: Mutex<Inventory>,

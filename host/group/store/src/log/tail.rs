@@ -54,8 +54,8 @@ fn first_bad_record(bytes: &[u8]) -> Option<usize> {
     None
 }
 
-/// Whether `record`, which begins at `start` and reaches to the end of its file, has content and then only
-/// zeros from a sector boundary on.
+/// Whether a log record looks only partly written: it begins with data, but is all zeros from some disk sector boundary
+/// on. `record` holds the bytes from the offset `start` to the end of the file.
 fn is_unwritten(record: &[u8], start: usize) -> bool {
     let content = record.iter().rposition(|byte| *byte != 0);
     content.is_some_and(|last| (start + last + 1).next_multiple_of(SECTOR) < start + record.len())

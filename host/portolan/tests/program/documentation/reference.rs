@@ -10,7 +10,8 @@ use super::root;
 
 const GENERATED: &str = "<!-- Do not edit: `make openapi` writes this page. -->";
 
-/// Compares a page with what it should be, or writes it if `PORTOLAN_OPENAPI` is set.
+/// Whether a generated page in `docs/reference` equals `text`. If `PORTOLAN_OPENAPI` is set, the page is rewritten
+/// first.
 fn is_current(page: &str, text: &str) -> bool {
     let page = root().join("docs/reference").join(page);
     if env::var_os("PORTOLAN_OPENAPI").is_some() {

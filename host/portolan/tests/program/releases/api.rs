@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{OPENAPI, ROOT, description, of_releases};
 
-/// The routes of a release without an OpenAPI document, as `METHOD PATH`.
+/// The name of the file that lists the API routes of a release that has no OpenAPI document, one `METHOD PATH` per
+/// line.
 const ROUTES: &str = "routes.txt";
 
 #[derive(Default)]
@@ -18,7 +19,7 @@ struct Facts {
     demanded: BTreeSet<(String, String)>,
 }
 
-/// Where a schema is used.
+/// The context in which a schema is used in the OpenAPI document, such as in a request or in a response.
 #[derive(Clone, Copy)]
 struct Usage<'a> {
     document: &'a Value,
@@ -214,7 +215,8 @@ fn an_operation_id_keeps_its_route() {
     }
 }
 
-/// The values of an enum, however it is written.
+/// The values that a JSON schema allows for an enum, whether it lists them in `enum`, `x-extensible-enum`, `const` or
+/// `oneOf`.
 fn values(schema: &Value) -> BTreeSet<&str> {
     let listed = items(&schema["enum"]).chain(items(&schema["x-extensible-enum"]));
     let listed = listed.chain(schema.get("const")).filter_map(Value::as_str);

@@ -62,7 +62,7 @@ impl SealedCredential {
     }
 }
 
-/// The credentials of hooks.
+/// Manages the stored secrets that hooks send with their HTTP calls.
 pub struct Credentials<'a>(pub(crate) &'a SiteStore);
 
 impl Sites {

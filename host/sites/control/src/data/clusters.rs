@@ -73,7 +73,7 @@ impl ClusterCache {
     }
 }
 
-/// The sites with the most of these masters.
+/// The sites that host the largest number of the given masters. There are several in case of a tie.
 pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSet<String> {
     let mut counts: Vec<(&str, usize)> = vec![];
     for site in masters.filter_map(Node::site) {

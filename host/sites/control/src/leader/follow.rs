@@ -48,7 +48,8 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     tokio::join!(exchanges, handovers);
 }
 
-/// Tells the clusters at which sites their services are, and DNS steering at which sites the masters are.
+/// Tells the database clusters which sites serve the DNS services that follow them, and tells DNS steering which sites
+/// host the clusters' masters.
 pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> {
     let (traffic, data) = (&sites.forecaster.traffic, &sites.forecaster.data);
     let followers = traffic.followers().await?;

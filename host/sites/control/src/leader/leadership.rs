@@ -7,7 +7,8 @@ use portolan_types::{Message, message, now_ms};
 use crate::quorum::{members_at, without};
 use crate::sites::Sites;
 
-/// How long a leader that has found no successor waits before it looks again, in milliseconds.
+/// How long the Raft leader waits before it looks again, after finding no member to hand its leadership to, in
+/// milliseconds.
 const LOOK_AGAIN_MS: u64 = 5_000;
 
 /// Transfers Raft leadership if this member is at `site`, preferably to a voter at the site `to`. Returns a note that

@@ -20,7 +20,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(super) enum Terms {
     /// No data may be lost: the active instance hands over.
     Lossless,
-    /// The active database instance has failed. Losing its unreplicated data is acceptable, provided that it is fenced.
+    /// The active database instance has failed. Losing its unreplicated data is acceptable, provided that the failed
+    /// instance is kept from accepting writes (fenced).
     AfterLoss,
     /// Any data may be lost, because an operator has forced the move.
     Forced,

@@ -10,7 +10,8 @@ pub(crate) fn stands_at(node: &PlacedNode, site: &str) -> bool {
     node.site.as_ref().is_some_and(|it| is_same_site(it, site))
 }
 
-/// The nodes whose addresses a service's records hold, for the given role.
+/// Selects the database nodes whose addresses go into a service's DNS records, if the service points to nodes with this
+/// `role`.
 pub(crate) fn answered(nodes: &[PlacedNode], role: NodeRole) -> Vec<&PlacedNode> {
     let is_read =
         move |it: &PlacedNode| role == NodeRole::Replica && it.is_readable && !it.is_drained;

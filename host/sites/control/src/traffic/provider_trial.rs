@@ -27,8 +27,8 @@ const AGAIN: Duration = Duration::from_millis(150);
 /// it.
 const TTL: u32 = 600;
 
-/// Reads `name` at the provider. With full effort, it also creates and deletes a TXT record of its own, because a read
-/// needs fewer rights than a write.
+/// Tests a DNS provider by reading the records at `name`. With full `effort`, the test also creates and deletes a TXT
+/// record of its own, because a successful read does not prove the right to write.
 pub(crate) async fn run(
     steering: &Steering,
     [binding, zone, name]: [&str; 3],

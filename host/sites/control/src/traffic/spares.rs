@@ -126,8 +126,8 @@ pub(crate) async fn try_out(
             Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
             Trial::Unchecked { address, like, .. } => {
                 let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
-                // This site has no health check, so run another site's check against its address. Use only a failure: a
-                // success does not prove that this site serves the application.
+                // This site has no health check, so run another site's check against its address. Report the result
+                // only if it is a failure: a success does not prove that this site serves the application.
                 Some(run(steering, &target).await).filter(|it| it.state == Proof::Failed)?
             }
             _ => return None,

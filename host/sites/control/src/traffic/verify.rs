@@ -73,7 +73,7 @@ pub(crate) async fn verify(
     Ok(longest)
 }
 
-/// The names whose last write to a provider contained one of a site's addresses.
+/// The domain names whose records, as Portolan last wrote them to a DNS provider, contain one of a site's addresses.
 async fn still_written(
     steering: &Steering,
     values: &PlaceValues,

@@ -89,7 +89,7 @@ fn pairs_of(
                 && service.last_resort.as_ref() != Some(&site.code)
         })
     });
-    // If the two sites are checked at different ports, only the usual web ports are compared.
+    // If the health checks of the two sites use different ports, compare their servers only at the usual web ports.
     let (check, port) = (theirs?, ours?.port());
     let port = port.filter(|it| check.port() == Some(*it));
     let is_secure = match check {

@@ -17,7 +17,7 @@ use crate::answer::Rejection::{self, Permanent, Transient};
 /// How long to wait for the session to close. By then the server has accepted the e-mail.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// When TLS begins.
+/// When a connection to the mail server starts to use TLS: at once, or through STARTTLS.
 #[derive(PartialEq, Eq)]
 pub(super) enum Encryption {
     AtOnce,

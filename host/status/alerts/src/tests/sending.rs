@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{Alert, Condition, Delivery, MessageState, SendError, SendOptions, Sender, Webhook};
 
-/// Part of the path of every URL here. No error may contain it.
+/// A secret that is part of the path of every webhook URL in these tests. No error message may contain it.
 const TOKEN: &str = "t0ken-0123456789";
 
 fn sender() -> Sender {

@@ -201,7 +201,7 @@ pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Elsewhere")]
 pub struct DifferingPlugin {
-    /// The member.
+    /// The member that does not run the same version of the plugin as this member.
     pub member: MemberId,
     /// The plugin version on that member. None if the member runs no version of the plugin.
     pub version: Option<String>,

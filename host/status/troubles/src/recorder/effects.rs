@@ -10,7 +10,8 @@ use portolan_types::{Joined as _, Message, Severity, message};
 
 use super::services::{Services, Victims};
 
-/// Providers take up to a minute or so to serve a change. A name that has not moved after this long is down.
+/// DNS providers take up to a minute or so to serve a change. A domain name that has not failed over after this many
+/// milliseconds counts as down.
 const MOVES_WITHIN_MS: u64 = 120_000;
 /// The maximum number of names listed in a headline.
 const NAMED: usize = 3;

@@ -42,7 +42,7 @@ pub(super) struct Findings<'a> {
     pub(super) passing_ms: Option<u64>,
 }
 
-/// The services whose name servers give the address of a dead server because of one incident.
+/// The DNS services that one incident affects: their name servers still answer with the address of a dead server.
 #[derive(Default)]
 pub(super) struct Victims {
     /// The services that have no healthy server to move to.
@@ -317,7 +317,8 @@ impl Services {
     }
 }
 
-/// The TTL that clients get, which a provider may have raised.
+/// The TTL of the service's records as clients get it, in milliseconds. A provider may have raised it above the
+/// configured TTL.
 fn ttl_ms(service: &Service, snapshot: &SteeringSnapshot) -> u64 {
     u64::from(snapshot.client_ttl(service)) * 1_000
 }

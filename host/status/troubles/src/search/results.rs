@@ -46,7 +46,7 @@ pub enum HitKind {
     Role,
 }
 
-/// One thing that was found.
+/// One search result.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Hit {
     /// The name, code, id or address of the item that was found.

@@ -78,7 +78,7 @@ impl Proxy {
 impl FromStr for ProxyUrl {
     type Err = String;
 
-    /// The error does not quote the text, which may have a password in it.
+    /// Parses a proxy URL. The error does not quote the URL, which may contain a password.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.contains('@') {
             return Err("has a login, which would be shown; give that as `proxy_login`, or with \

@@ -17,7 +17,7 @@ pub(crate) fn code_key(component: &[u8]) -> String {
             Ok(Payload::ComponentSection { .. }) => (b'C', 0..0),
             Ok(Payload::Version { range, .. }) => (b'(', range),
             Ok(Payload::End(_)) => (b')', 0..0),
-            // The code section is hashed as a whole.
+            // Skip the individual function bodies, because the code section that contains them is hashed as a whole.
             Ok(Payload::CodeSectionEntry(_)) => continue,
             Ok(Payload::UnknownSection { .. }) | Err(_) => return of_invalid(component),
             Ok(other) => match other.as_section() {

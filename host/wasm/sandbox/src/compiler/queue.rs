@@ -23,7 +23,7 @@ pub(crate) struct Queue {
 struct State {
     /// The sizes of the components that are being compiled.
     compiling: Vec<usize>,
-    /// The waiting components, ordered by size and then by arrival.
+    /// The plugin components that wait to be compiled, ordered by size and then by arrival.
     waiting: BTreeMap<(usize, u64), oneshot::Sender<CompilePermit>>,
     came: u64,
 }

@@ -33,7 +33,7 @@ pub(super) type Answer<T> = Result<T, Error>;
 /// The result of a DNS provider's function for a list of items: one error for the whole call, or one result per item.
 pub(super) type Answers<T> = Answer<Vec<Answer<T>>>;
 
-/// One result per item.
+/// One result for each item of a batch that was passed to a DNS provider plugin.
 pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
 
 /// Checks that a plugin's answer to a batch has one result for each of the `count` items. If the sandbox denied a

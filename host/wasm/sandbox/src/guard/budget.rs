@@ -119,7 +119,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Takes received bytes from the budget, as they arrive.
+    /// Counts response bytes against the plugin call's budget as they arrive, and fails once the budget is exceeded.
     pub(crate) fn receive(&self, bytes: usize) -> Result<(), HttpError> {
         let mut spent = self.spent.lock();
         spent.received = spent.received.saturating_add(bytes);

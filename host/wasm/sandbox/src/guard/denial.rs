@@ -124,7 +124,8 @@ impl Guard {
         DnsError::Denied(self.only_private(&server.to_string(), refused))
     }
 
-    /// The error for a granted origin to which the binding's proxy could not open a tunnel.
+    /// The error for a request to a server that the plugin may reach, but to which the configured proxy could not open
+    /// a tunnel.
     pub(super) fn no_tunnel(&self, origin: &str, error: &TunnelError) -> HttpError {
         match error {
             TunnelError::NotPublic(refused) => {

@@ -95,7 +95,7 @@ impl From<HttpError> for DnsError {
 pub(crate) struct Connection(Option<(DnsServer, Stream)>);
 
 impl Connection {
-    /// The connection to this server, unless the server has closed it.
+    /// Takes the cached connection, if it leads to this DNS server and the server has not closed it.
     fn take(&mut self, server: &DnsServer) -> Option<Stream> {
         let (kept, mut stream) = self.0.take()?;
         let (mut context, mut byte) = (Context::from_waker(Waker::noop()), [0]);

@@ -89,7 +89,7 @@ impl Hop {
         &self.shown[..Position::AfterPath]
     }
 
-    /// The approximate size on the wire, in bytes.
+    /// The approximate size of the HTTP request on the wire, in bytes.
     pub(super) fn size(&self) -> usize {
         let headers: usize = self
             .headers

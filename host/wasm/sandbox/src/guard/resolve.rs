@@ -45,7 +45,8 @@ pub(crate) struct GuardedResolver {
     pub(crate) lookup: Arc<dyn Lookup>,
 }
 
-/// A granted public name resolved to an address that is not public.
+/// The error for a host name that a plugin may reach only at public addresses, but that has resolved to a non-public
+/// one.
 #[derive(Clone, Debug, thiserror::Error, ToMessage)]
 #[error("`{host}` resolves to {ip}, which is not a public address")]
 #[message("plugin-host-not-public")]

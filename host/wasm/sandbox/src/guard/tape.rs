@@ -43,7 +43,7 @@ struct TapeState {
     /// The index of the next exchange to replay. `None` while recording.
     position: Option<usize>,
     signatures: VecDeque<Vec<u8>>,
-    /// How many more bytes the tape can record, if it has a limit.
+    /// How many more bytes of requests and responses can be recorded, if there is a limit.
     room: Option<usize>,
 }
 

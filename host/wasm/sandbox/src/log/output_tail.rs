@@ -10,7 +10,7 @@ const LONGEST: usize = 500;
 /// The maximum total size of the kept lines, in bytes. The last line is always kept.
 const MOST: usize = 2_000;
 
-/// The last lines on stdout or stderr.
+/// The last lines that a plugin has written to stdout or stderr.
 ///
 /// One line is not enough, because each language prints the reason for a crash in a different place: Rust after the
 /// source location, JavaScript before the stack trace, and Python between its traceback and its runtime's panic.

@@ -77,7 +77,8 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
     Ok(())
 }
 
-/// For each slot, the shard that may give it away. `None` for a slot that must not move.
+/// For each slot, the id of the shard that owns it and from which it may be moved. `None` for a slot that must not
+/// move.
 struct Owners(Vec<Option<u64>>);
 
 impl Owners {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Metric, MoveOutcome, Role, SlotRange, Trigger};
 
-/// Implements `Display` with one name for each case.
+/// Implements `Display` for enums, from a list of each variant's name.
 macro_rules! names {
     ($($kind:ident { $($case:ident: $name:literal),* })*) => {$(
         impl fmt::Display for $kind {

@@ -16,7 +16,7 @@ use crate::{LoadError, Package, Plugin, inspect::Inspected};
 /// The extension of plugin files.
 const EXTENSION: &str = "wasm";
 
-/// The state of one file.
+/// The loading state of one `*.wasm` file in the plugin directory.
 #[derive(Default)]
 pub(super) struct File {
     /// The file's fingerprint when it was last read.
@@ -29,7 +29,7 @@ pub(super) struct File {
     pub(super) error: Option<LoadError>,
 }
 
-/// A plugin that a file provides.
+/// A plugin that was loaded from a file in the plugin directory.
 pub(super) struct Loaded {
     pub(super) plugin: Plugin,
     /// The order in which files claimed their plugin names. Of two files with the same plugin name, the lower number
@@ -165,7 +165,8 @@ pub(super) fn read(path: &Path, limit: usize) -> Result<Package, LoadError> {
     Package::read(path).map_err(failed)
 }
 
-/// The order number for the next file that claims a plugin name.
+/// The next free sequence number for a file that claims a plugin name. Of several files with the same plugin name, the
+/// one with the lowest number provides the plugin.
 pub(super) fn next_claim(files: &BTreeMap<String, File>) -> u64 {
     let claims = files.values().flat_map(|file| file.claims());
     claims.map(|(_, claim)| claim + 1).max().unwrap_or(0)

@@ -158,7 +158,7 @@ impl Shared {
         self.included_as(name).filter(|_| !files::provide(files, name))
     }
 
-    /// The included plugins that are loaded and not overridden by a file.
+    /// The plugins bundled with the program that are loaded and not overridden by a plugin file.
     pub(super) fn loaded_included(&self, files: &BTreeMap<String, File>) -> Vec<Plugin> {
         let free = |it: &&Included| !files::provide(files, it.component.name);
         let included = self.all_included().filter(free);

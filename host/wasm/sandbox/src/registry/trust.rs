@@ -6,7 +6,8 @@ use portolan_types::Message;
 
 use crate::Plugin;
 
-/// The answer of a [`Trust`]. An error is a sentence for the operator.
+/// The future decision of a [`Trust`] on whether a new plugin version may run. An error explains the refusal to the
+/// operator.
 pub type Verdict<'a> = Pin<Box<dyn Future<Output = Result<(), Message>> + Send + 'a>>;
 
 /// Decides which versions of plugins run. Without a `Trust`, the files in the plugin directory decide.

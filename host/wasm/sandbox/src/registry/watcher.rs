@@ -27,7 +27,8 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    /// Watches `dir`. If that is not possible, only the periodic reading finds changes.
+    /// Watches the plugin directory `dir` for file changes. If that is not possible, changes are found only by the
+    /// periodic rescan of the directory.
     pub(super) fn new(dir: &Path) -> Self {
         let stirred = Arc::new(Notify::new());
         let heard = {
@@ -59,7 +60,8 @@ impl Watcher {
 
 /// Whether a plugin file may have changed.
 fn concerns_plugins(event: &Event) -> bool {
-    // A renamed directory can change where links lead: this is how a ConfigMap changes.
+    // Count every rename, because a renamed directory can change where symbolic links lead. Kubernetes updates a
+    // mounted ConfigMap in this way.
     let is_rename = matches!(event.kind, EventKind::Modify(ModifyKind::Name(_)));
     if is_rename || event.need_rescan() || event.paths.is_empty() {
         return true;

@@ -26,7 +26,8 @@ impl PluginTrust {
     /// otherwise the result is `None`.
     ///
     /// # Errors
-    /// As [`PluginTrust::accept`], if no member has it, or it is no version of this plugin.
+    /// The same errors as [`PluginTrust::accept`], if no member has the component with this digest, or that component
+    /// is not a version of this plugin.
     pub async fn version(
         &self,
         name: &str,

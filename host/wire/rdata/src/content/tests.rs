@@ -195,7 +195,7 @@ proptest! {
         }
     }
 
-    /// Whatever is written, the canonical form of a canonical form is itself.
+    /// Canonicalizing is idempotent: for any input text, canonicalizing the result again does not change it.
     #[test]
     fn a_spelling_is_stable(
         rtype in rtypes(),

@@ -1,6 +1,6 @@
 //! BIND's `$GENERATE`: one record for each number of a range.
 
-/// The numbers of `start-stop` or `start-stop/step`.
+/// The numbers in a `$GENERATE` range, which has the form `start-stop` or `start-stop/step`.
 pub(super) fn numbers(range: &str) -> Option<impl Iterator<Item = u32>> {
     let (range, step) = range.split_once('/').unwrap_or((range, "1"));
     let (start, stop) = range.split_once('-')?;

@@ -1,6 +1,6 @@
 //! The entries of a zone file, as words. Parentheses join several lines to one entry.
 
-/// The words of an entry.
+/// One entry of a zone file, split into words.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line<'a> {
     /// The line of the file where the entry begins, counted from 1.
@@ -11,14 +11,14 @@ pub(super) struct Line<'a> {
     pub(super) words: Vec<&'a str>,
     /// The entry's last comment, without the semicolon.
     pub(super) comment: &'a str,
-    /// The syntax error at which the entry's words end early, if any.
+    /// The syntax error that stopped the splitting of this zone file entry into words, if any.
     pub(super) flaw: Option<&'static str>,
 }
 
 /// How deep parentheses may nest. This bounds how often a file with unclosed parentheses is rescanned for their end.
 const MAX_DEPTH: usize = 8;
 
-/// The entries of a file, in order.
+/// Splits the text of a zone file into its entries, in order.
 pub(super) fn lines(text: &str) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     let mut rest = text;
@@ -93,7 +93,8 @@ fn length(text: &str, ends: impl Fn(u8) -> bool) -> usize {
     text.bytes().position(ends).unwrap_or(text.len())
 }
 
-/// The length of the word at the front; none if a quotation mark is still open at the end of its line.
+/// The length of the zone file word at the start of `text`. `None` if a quotation mark is still open at the end of the
+/// line.
 fn word(text: &str) -> Option<usize> {
     let (mut quoted, mut escaped) = (false, false);
     for (at, byte) in text.bytes().enumerate() {

@@ -20,7 +20,7 @@ pub(super) const PASSWORD: &str = "import.password";
 /// The maximum number of seed nodes for an import. Each unreachable node costs a timeout.
 const MOST_SEEDS: usize = 16;
 
-/// The running nodes of a cluster.
+/// The addresses and credentials of running nodes, from which an existing cluster is imported.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Seeds {

@@ -36,7 +36,7 @@ impl PageFlags {
     }
 }
 
-/// Which account to ask.
+/// The arguments of the command that lists the zones of a DNS provider account.
 #[derive(Debug, Args)]
 pub struct DiscoverZones {
     /// The account

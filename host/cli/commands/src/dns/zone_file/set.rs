@@ -13,7 +13,7 @@ use crate::table::count;
 use crate::terminal::confirm;
 use crate::{ClientError, Session, input};
 
-/// How to replace the records of a zone.
+/// The flags for replacing a zone's records with those in a file.
 #[derive(Debug, Args)]
 pub struct SetFlags {
     /// Accept a file without records, which deletes all records of the old list from the zone

@@ -10,7 +10,7 @@ use crate::gateways::error::GatewayError;
 
 const PREFIX: &str = "_acme-challenge.";
 
-/// A SHA-256 digest at a name that begins with `_acme-challenge`.
+/// An ACME DNS-01 challenge: a SHA-256 digest to publish as a TXT record at a name that begins with `_acme-challenge`.
 #[derive(Debug)]
 pub(super) struct Challenge {
     pub(super) name: DomainName,

@@ -45,7 +45,7 @@ enum Progress {
     Pending,
     Arrived,
     Refused(String),
-    /// Another writer has removed the value from the desired records.
+    /// Another writer has removed the challenge's TXT value from the desired records.
     Removed,
 }
 

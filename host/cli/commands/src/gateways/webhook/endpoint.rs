@@ -106,7 +106,7 @@ impl Endpoint {
         })
     }
 
-    /// The targets in canonical form; at least one.
+    /// The record values (`targets`) of this external-dns endpoint in canonical form. Fails if there are none.
     pub(super) fn contents(&self, rtype: &RecordType) -> Result<BTreeSet<String>, String> {
         if self.targets.is_empty() {
             return Err("the endpoint has no targets".to_owned());

@@ -75,7 +75,7 @@ async fn adjust(headers: HeaderMap, body: Bytes) -> Result<String, GatewayError>
 
 /// Refuses a client that does not accept [`MEDIA_TYPE`], and gives that type to every successful answer.
 async fn negotiate(request: Request, next: Next) -> Result<Response, GatewayError> {
-    // external-dns sends no `Accept` with its changes.
+    // The `Accept` header is optional, because external-dns omits it in the requests that change records.
     if let Some(accept) = request.headers().get(header::ACCEPT) {
         let mut ranges = accept.to_str().unwrap_or_default().split(',');
         if !ranges.any(|range| is_media_type(range) || range.trim().starts_with("*/*")) {

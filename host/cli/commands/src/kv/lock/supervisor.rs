@@ -112,7 +112,7 @@ pub(super) fn code_of(status: ExitStatus) -> i32 {
     status.code().or(by_signal).unwrap_or(1)
 }
 
-/// A command and its descendants.
+/// The child process that runs a command under a lock, and all processes that descend from it.
 struct Family {
     command: Pid,
     has_group: bool,
@@ -135,7 +135,7 @@ impl Family {
         })
     }
 
-    /// Signals the command, and its group if it has one.
+    /// Sends a signal to the running command, or to its whole process group if it has its own.
     fn signal(&self, signal: Signal) {
         let _: nix::Result<()> = match self.code {
             Some(_) => Ok(()),

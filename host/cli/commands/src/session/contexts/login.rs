@@ -23,7 +23,7 @@ use crate::session::input;
 /// The flags of `portolan context login`.
 #[derive(Debug, Args)]
 pub struct Login {
-    /// The context [default: the current one]
+    /// The saved connection profile (context) to log in to [default: the current one]
     name: Option<String>,
     /// For a CI job: the file with its identity token, or - for stdin
     #[arg(long, value_name = "FILE")]

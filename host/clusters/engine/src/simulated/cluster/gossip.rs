@@ -166,8 +166,8 @@ impl Server {
         }
     }
 
-    /// Applies a master's claim: the master gets each slot for which no node has a newer claim. A shard that loses its
-    /// last slot follows that master.
+    /// Applies a master's gossiped claim to own slots: it gets each slot for which no node has a newer claim. The nodes
+    /// of a shard that loses its last slot become replicas of that master.
     fn weigh(&mut self, claim: &Claim) {
         let (is_valkey, table) = (self.setup.release.is_valkey(), &mut self.table);
         let mut won = claim.slots.clone();
@@ -177,7 +177,7 @@ impl Server {
         if is_valkey {
             table.redirect_open_slots(claim, &won);
         } else {
-            // Redis ignores what others say about a slot that it imports.
+            // While Redis imports a slot, it ignores other nodes' claims to own that slot.
             let imported = table.open.iter().filter(|it| matches!(it.1, OpenSlot::Importing(_)));
             imported.for_each(|(slot, _)| won.remove(single(*slot)));
         }

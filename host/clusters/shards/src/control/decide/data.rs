@@ -145,7 +145,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
 }
 
 /// Whether a newly added Kvrocks replica, not yet marked as synced, received more writes from its dead master than any
-/// synced replica did. It is then the best one to promote. A lead that it had from the start does not count.
+/// synced replica did. It is then the best one to promote. It does not count if the replica's sequence number was
+/// already higher from the start.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -260,8 +261,8 @@ mod tests {
         Ok(Probe::new(cluster_state, role, sequence))
     }
 
-    /// What the probes show about the data of the first shard's nodes. `before` is a node's sequence number one probe
-    /// ago.
+    /// Returns what the probes show about the data of each node in the first shard. `before` gives a node's sequence
+    /// number at the previous probe.
     fn findings<'a>(
         cluster: &'a Cluster,
         seen: &'a [ProbeResult],

@@ -87,9 +87,9 @@ fn own_writes(
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
-        // Report a loss of unknown size if the former master has no previous replication id: it then made a full copy,
-        // which it needs only if it had unreplicated writes. Do so too if another failover has followed, because that
-        // hides the evidence.
+        // Report a loss of unknown size if the former master has no previous replication id. That means it made a full
+        // copy of the new master, which is necessary only if it had unreplicated writes. Report the same if another
+        // failover has happened since, because that hides the evidence.
         let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
         return (own.parent.is_none() || !is_last).then(unknown_amount);
     }

@@ -65,8 +65,8 @@ fn promoted_replica<'a>(
     shard: ProbedShard<'a>,
     plan: &mut RoundPlan,
 ) -> Option<(&'a Node, &'a Probe)> {
-    // Tell a replica that was promoted from a former master that was never demoted. Only the first has a topology
-    // version from the last failover or later.
+    // Distinguish a promoted replica from a former master that was never demoted. Only the promoted replica has the
+    // topology version of the last failover or a later one.
     let current = shard.shard.forks.newest()..=inputs.cluster.version;
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master

@@ -45,7 +45,7 @@ pub(in crate::control) enum Repair {
     Resync,
 }
 
-/// The action that a node's topology calls for.
+/// What the leader must do about the topology that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// The node's topology is outdated: send it the current one.

@@ -211,9 +211,9 @@ impl<'a> Restart<'a> {
         Some((loss.count, loss.unit))
     }
 
-    /// A replica that is down, may have the data that the master lost, and will not copy the master when it returns. A
-    /// Redis or Valkey master ensures that by withholding full copies. A Kvrocks replica must have had its replication
-    /// stopped before it went down.
+    /// Finds a replica that is down, may still have the data that the master lost, and will not overwrite it by copying
+    /// the master when it returns. A Redis or Valkey master prevents that copy by refusing full resyncs. A Kvrocks
+    /// replica must have had its replication stopped before it went down.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {

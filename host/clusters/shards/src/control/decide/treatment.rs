@@ -15,7 +15,7 @@ use portolan_engine::{ClusterMode, EngineKind};
 
 use super::state::NodeState;
 
-/// A way to keep a node from destroying data.
+/// A restriction on a node's replication or writes that keeps it from destroying data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restraint {
     /// The replica does not connect to its master.

@@ -43,8 +43,9 @@ impl DataReading {
         }
     }
 
-    /// Writes the replication position from before a replica's restart into its probe, because the server itself
-    /// forgets the position. Returns `None` and changes nothing if the append-only file has shrunk or keys are missing.
+    /// Copies a replica's replication position from before its restart into `probe`, its current probe result, because
+    /// the server forgets the position when it restarts. Returns `None` and changes nothing if the append-only file has
+    /// shrunk or keys are missing.
     pub(super) fn restore_position(&self, probe: &mut Probe) -> Option<()> {
         let (was, is) = (self.lineage.as_ref()?, probe.lineage.as_mut()?);
         let grown = u64::try_from(is.log_growth(was)?).ok()?;

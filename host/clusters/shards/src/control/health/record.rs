@@ -22,8 +22,8 @@ fn is_deposed(node: &Node, probe: &Probe) -> bool {
 }
 
 impl ProbeHistory {
-    /// Fills in the replication id and offset that a replica forgot in a restart, using its last probe result from
-    /// before. This edits `seen`, and applies until the replica reconnects.
+    /// Fills in the replication id and offset that a replica forgot in a restart, using its last probe result before
+    /// the restart. This edits the probe results in `seen`, and applies until the replica reconnects.
     pub(in crate::control) fn restore_positions(
         &mut self,
         cluster: &Cluster,
@@ -115,7 +115,7 @@ impl ProbeHistory {
                     self.events.extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
                 }
             }
-            // A node that is loading its data is alive, but counts neither as down nor as back.
+            // A node that is loading its data is alive, but counts neither as down nor as recovered.
             Err(NodeError::Loading) => {}
             _ => {
                 (health.misses, health.has_accepted) = (Streak::default(), false);

@@ -309,8 +309,8 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // `holder` already serves the slots. Record its shard as their owner, so that the migration continues
-                // from that shard.
+                // The master of the shard that contains the node `holder` already serves the slots. Record that shard
+                // as their owner, so that the migration continues from there.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }

@@ -2,8 +2,9 @@
 //!
 //! A Kvrocks node forbids writes to the slots that it sent away last. Before version 2.12, if only some of those slots
 //! come back, they stay forbidden until other slots leave the node. So Portolan sends one other slot to another shard
-//! and back. Its departure frees the forbidden slots, and its return frees that slot itself, because the whole sent
-//! range comes back. The same detour frees a source whose target has not kept the slots.
+//! and back. When that slot leaves, the ban moves from the old slots to it. When it returns, the ban ends, because the
+//! whole sent range has come back. The same round trip lifts the ban at a migration's source if the target has not kept
+//! the slots.
 
 use portolan_engine::SlotRange;
 use portolan_types::{Message, message};

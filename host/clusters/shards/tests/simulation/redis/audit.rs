@@ -31,7 +31,8 @@ fn missing(stage: &RedisStage) -> Vec<(usize, Acknowledged)> {
     missing
 }
 
-/// An error that names these writes, unless there are none.
+/// Checks that `writes` is empty. Otherwise the error starts with `what`, and gives their number and the first and last
+/// write.
 fn none(stage: &RedisStage, writes: &[(usize, Acknowledged)], what: &str) -> Result<(), String> {
     let describe =
         |Acknowledged { key, by, at }: &_| format!("{key} ({by}, {} ms)", stage.trace.ms(*at));

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(150);
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// How long the operator lets the cluster recover by itself.
 const HANDS_OFF: Duration = Duration::from_secs(8);
-/// How often a migration is resumed before it is cancelled.
+/// How many times the simulated operator resumes a migration before cancelling it.
 const RESUMED: usize = 3;
 /// After the injected faults end, this many consecutive polls must find the cluster healthy before it counts as
 /// recovered.

@@ -53,8 +53,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
         }
     }
     if was_emptied {
-        // An emptied node that clients wrote to before the first probe looks like a foreign server, so the operator
-        // must accept it as the node.
+        // If clients wrote to an emptied node before the first probe, it looks like a foreign server, so the operator
+        // must confirm that it is the same node.
         recovery::adopt_nodes(stage).await;
     }
     if random.random() {

@@ -15,8 +15,9 @@ use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
-/// The only command that Portolan may send to a server that is not its own. When a master has just exited, Portolan
-/// pauses writes on whatever is loading at its address, since a loading server cannot be identified.
+/// The only command that Portolan may send to a server that is not a node of its cluster. When a master has just
+/// exited, Portolan pauses writes on any server that is loading data at the master's address, since a loading server
+/// cannot be identified.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
 pub(super) struct Stranger {
@@ -25,7 +26,8 @@ pub(super) struct Stranger {
 }
 
 impl Stranger {
-    /// Starts an empty server. Among the nodes of a sharded cluster, it may be a cluster of its own.
+    /// Starts an empty server that does not belong to the cluster under test. If that cluster is sharded, the server is
+    /// randomly either standalone or a one-node cluster of its own.
     pub(super) fn start(stage: &RedisStage, random: &mut StdRng) -> Self {
         let ours = stage.layout.setup.clone();
         let is_clustered = ours.is_clustered && random.random();

@@ -15,7 +15,7 @@ use crate::check::probe::ProbeFailure;
 
 /// The environment variable with the address to check.
 const ADDRESS: &str = "PORTOLAN_ADDRESS";
-/// How much of a command's output the message shows. Characters.
+/// How many characters of a check command's output are shown in the check's result.
 const MAX_WORDS: usize = 200;
 /// How many bytes of a command's output are kept while it runs.
 const MAX_KEPT: usize = 4096;

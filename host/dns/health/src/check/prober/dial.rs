@@ -62,7 +62,7 @@ fn has_route(address: IpAddr) -> bool {
     UdpSocket::bind((any, 0)).and_then(|socket| socket.connect((address, ROUTE_PORT))).is_ok()
 }
 
-/// A connection error in few words.
+/// Describes a connection error in a few words, such as "connection refused".
 pub(super) fn words(error: &io::Error) -> Message {
     match error.kind() {
         ErrorKind::ConnectionRefused => message!("check-connection-refused", "connection refused"),

@@ -149,7 +149,8 @@ async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> 
         let Ok(data) = frame?.into_data() else {
             continue;
         };
-        // The wanted text may have begun in an earlier frame.
+        // Start the search slightly before the new bytes, because the wanted text may have begun in an earlier chunk of
+        // the body.
         let new_from = read.len().saturating_sub(wanted.len().saturating_sub(1));
         let room = MAX_BODY - read.len();
         read.extend_from_slice(&data[..data.len().min(room)]);

@@ -169,7 +169,7 @@ fn check_expiry(chain: &[CertificateDer<'_>], min_days: u32) -> Result<(), Probe
     lasts(not_after_s.saturating_sub(now_s), min_days).map_err(ProbeFailure::Down)
 }
 
-/// Whether a certificate lasts long enough if it expires in `left_s` seconds.
+/// Checks that a certificate that expires in `left_s` seconds stays valid for at least `min_days` days.
 fn lasts(left_s: i64, min_days: u32) -> Result<(), Message> {
     let days = left_s / DAY_S;
     if left_s < 0 {

@@ -70,7 +70,7 @@ fn true_txt(query: &Message) -> Vec<Message> {
     vec![response(query, vec![subnet, txt("8.8.8.8")])]
 }
 
-/// Sends responses to other queries before the right one.
+/// Simulates a name server that sends messages which do not answer the query, before it sends the right response.
 fn noisy(query: &Message) -> Vec<Message> {
     let mut other_id = response(query, vec![a(1)]);
     other_id.metadata.id = query.metadata.id.wrapping_add(1);

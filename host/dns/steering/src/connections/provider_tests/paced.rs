@@ -15,7 +15,8 @@ use crate::connections::ProviderCalls;
 /// write each of up to three values.
 const REQUESTS_PER_CHANGE: usize = 4;
 
-/// Waits for the vendor's request quota before each write of the conformance suite, and counts the provider calls.
+/// Wraps a DNS provider for the conformance suite: waits for the vendor's request quota before each write, and counts
+/// the calls.
 pub(super) struct Paced<'a>(pub(super) &'a ProviderCalls, pub(super) &'a AtomicU32);
 
 impl Paced<'_> {

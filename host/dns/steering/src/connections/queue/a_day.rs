@@ -156,7 +156,7 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
     });
     let (options, mut random) = (SteeringOptions::default(), StdRng::seed_from_u64(1));
     let mut delays = Vec::new();
-    // Include short terms, so that some leaders are replaced while they are busiest.
+    // Include short leadership terms in the simulated day, so that some leaders are replaced while they are busiest.
     let short = [MINUTE / 2, 2 * MINUTE, 20 * MINUTE];
     let long = (DAY - short.iter().sum::<Duration>()) / 2;
     for term in [long, short[0], short[1], short[2], long] {

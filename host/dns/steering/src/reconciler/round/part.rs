@@ -117,8 +117,8 @@ impl Round<'_> {
             self.reconciler.store.yield_if_restored(zone).await?;
         }
         let mut sorted = if self.reconciler.store.is_watched(zone) {
-            // Update a copy of the state of the watched zone, and keep it only once its events are stored. If storing
-            // fails, the next pass then reports the events again.
+            // The zone is watch-only. Update a copy of its list of changes that Portolan would make, and keep the copy
+            // only once the resulting events are stored. If storing fails, the next pass then reports the events again.
             let mut what_if = memory.what_if.clone();
             self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
@@ -132,7 +132,8 @@ impl Round<'_> {
         let planned = memory.left(scope, planned);
         self.gauges.planned(self.copy, planned, memory.refused());
 
-        // A failover round makes only its own changes. The others, which may be thousands, wait for the next round.
+        // A reconcile round for a failover makes only the changes that belong to that failover. The others, which may
+        // be thousands, wait for the next round.
         let (ticket, due) = (&self.ticket, sorted.due.len());
         sorted.due.retain(|action| ticket.covers(&action.key.name));
         let is_partial = sorted.due.len() < due;

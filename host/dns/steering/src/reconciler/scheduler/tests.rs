@@ -31,7 +31,8 @@ const QUOTA: usize = 200;
 const HOME: &str = "192.0.2.1";
 const STANDBY: &str = "192.0.2.2";
 
-/// The in-memory provider behind a quota. Like a plugin, it uses one request for each page and for each change.
+/// The in-memory DNS provider, limited by an API request quota. Like a plugin, it uses one request of the quota for
+/// each page that it reads and for each change.
 #[derive(Clone)]
 struct Metered {
     twin: Arc<Twin>,

@@ -64,7 +64,7 @@ struct Run {
     lines: Vec<LineCode>,
     sites: Vec<Site>,
     service: Service,
-    /// How many of the first `sites` are regular sites of the service.
+    /// How many entries at the start of `sites` are regular sites of the service.
     regular: usize,
     network: Network,
     owners: Owners,

@@ -131,7 +131,8 @@ impl Invitations<'_> {
                 at_ms: used.at_ms,
             });
         }
-        // If two daemons race for one invitation, the id that the loser is given stays unused.
+        // If two daemons use one invitation at the same time, the one that loses the race may still be assigned a
+        // member id, which then stays unused.
         let admitted = self.member.membership().admit(Join {
             // If the same daemon repeats its request, give it the id that it got before: an invitation is for one
             // member.

@@ -27,7 +27,7 @@ pub(super) enum PostError {
     /// The daemon did not answer. The request may or may not have arrived.
     #[error("{0}")]
     Unreachable(String),
-    /// Another certificate than the expected one was presented. Nothing was sent.
+    /// The daemon presented a different TLS certificate than expected, so the request was not sent.
     #[error("it presents another certificate: {0}")]
     Untrusted(String),
     /// The daemon's certificate is not valid by this machine's clock. Nothing was sent.

@@ -19,7 +19,7 @@ use crate::error::{Error, StartError};
 use crate::membership::change::MembershipChange;
 use crate::membership::is_member_at;
 
-/// The request with which a group admits a standby.
+/// The request that a group sends to a waiting daemon (one started with `--standby`) to add it as a member.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Welcoming {
     /// The secret that proves that the group may add this waiting daemon. It is part of the code that the operator
@@ -69,7 +69,8 @@ fn code(group: &Group) -> Result<Option<StandbyCode>, StartError> {
 }
 
 impl Invitations<'_> {
-    /// Adds a standby that is reached over TLS, as a learner. `code` is what the standby shows.
+    /// Adds a standby (a daemon that waits to be added to a group) as a Raft learner, reaching it over TLS. `code` is
+    /// the code that the standby shows for this purpose.
     ///
     /// # Errors
     /// As [`crate::MembershipManager::add_learner`]; [`Error::CannotAdd`] when the daemon there has another code.
@@ -106,7 +107,8 @@ impl Invitations<'_> {
         let Welcoming { secret, admission } = call;
         let code = code(group).map_err(failed)?;
         let is_ours = code.is_some_and(|code| code.secret.is(&secret.hash()));
-        // Accept a second call from the same group, which repeats its call if the answer was lost.
+        // Accept a second request to join from the same group, because a group repeats its request if the answer was
+        // lost.
         let is_free = group.cluster().is_none_or(|cluster| cluster == admission.cluster);
         let key = ClusterKey::from_text(&admission.key);
         let Some(key) = key.filter(|_| is_ours && is_free && admission.id == group.id) else {

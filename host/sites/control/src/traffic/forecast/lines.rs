@@ -244,8 +244,8 @@ impl Decision<'_> {
         })
     }
 
-    /// Returns the problem with where a DNS line ends up after a site's loss or move, if any. Either it lands on the
-    /// service's last-resort site, or it is separated from the database masters that it should stay with.
+    /// Checks where a DNS line ends up after a site's loss or move, and returns the problem, if any: the line lands on
+    /// the service's last-resort site, or it is separated from the database masters that it should stay with.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

@@ -135,7 +135,7 @@ impl<'a> Providers<'a> {
             });
         }
         // Resolvers may still cache older answers that had a longer TTL. Their remaining lifetime is known only per
-        // zone, so apply it to the zone's move with the longest TTL.
+        // zone, so in each zone apply it to the line move that has the longest TTL.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {

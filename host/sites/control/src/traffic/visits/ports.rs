@@ -1,4 +1,4 @@
-//! Compares two servers for one name, at the port of their check and at the usual ports of the web.
+//! Compares how two servers answer for one host name, at the port of their health check and at the usual web ports.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 /// How a standby web server differs from the active server for one name.
 #[derive(Clone, Default)]
 pub(super) struct Comparison {
-    /// Whether the active server has a working page.
+    /// Whether the currently serving web server returns a working page, against which a standby server can be compared.
     pub(super) has_reference: bool,
     /// The protocol, HTTP or HTTPS, that the currently serving web server was found to use on its health check port.
     pub(super) scheme: Option<Scheme>,
@@ -78,7 +78,8 @@ pub(super) async fn compare(
     all
 }
 
-/// Compares the two servers at one port. `None` if the active server does not serve the name at this port.
+/// Compares the active web server and its standby at one port. `None` if the active server does not serve `host` at
+/// this port.
 async fn at_port(
     visitor: &Prober,
     pair: &ServerPair,

@@ -21,8 +21,8 @@ pub(super) struct ReplicaAhead<'a> {
     pub(super) shared: u64,
 }
 
-/// Whether the writes that only this replica has came from the current master, not from an earlier one. That is so if
-/// the two logs agree beyond the point of the last failover.
+/// Whether the writes that this replica has and its master lacks came from that same master, not from an earlier one.
+/// That is so if their replication logs agree beyond the point of the last failover.
 pub(super) fn has_its_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,

@@ -170,8 +170,8 @@ impl Restarted<'_> {
         // Treat the master as idle if the replica's offset grew only by pings. There may be many, because a new leader
         // starts from an offset that was stored long ago.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
-        // The file may have grown less than the replica's offset only by the size of exactly one ping, which is not
-        // logged. Any other shortfall may be a truncated command.
+        // The append-only file must have grown as much as the replica's offset, or less by the size of exactly one
+        // ping, which is not logged. Any other shortfall may be a truncated command.
         let is_covered = since_start.dropped_keys == 0
             && [0, PING_BYTES].contains(&streamed.saturating_sub(grown));
         since_start.writes == 0 && (was_idle || is_covered)

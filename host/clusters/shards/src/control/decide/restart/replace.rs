@@ -118,8 +118,9 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Flag the old master, so that it is replaced although it has new writes, and is fenced when it is next
-            // sent a topology. Writes that it accepted after this point would be missing from the reported count.
+            // Flag the old master, so that it is replaced although it has new writes, and so that the next topology
+            // sent to it blocks its writes. Any further writes that it accepted would be missing from the reported
+            // count of lost writes.
             plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             plan.events.extend(taken_since_start(index, master, writes));

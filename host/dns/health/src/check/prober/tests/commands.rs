@@ -87,7 +87,8 @@ async fn cancelled_probe_kills_the_command_and_its_children() {
     assert_eq!(end, Ok(None), "the sleeper lives");
 }
 
-/// The lines that are written to the pipe, until no process has it open any more.
+/// Reads a named pipe on a thread, and returns a channel of its lines. The channel closes when no process has the pipe
+/// open for writing any more.
 fn follow(pipe: &Path) -> mpsc::UnboundedReceiver<String> {
     let (sender, receiver) = mpsc::unbounded_channel();
     let pipe = pipe.to_owned();
