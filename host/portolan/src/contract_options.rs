@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ContractOptions {
-    /// The file that holds the secret and nothing else.
+    /// The file that contains only the secret of the CocoaSyncer-compatible API.
     pub secret_file: Option<PathBuf>,
     /// The secret itself.
     pub secret: Option<Secret>,

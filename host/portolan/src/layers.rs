@@ -56,7 +56,7 @@ pub struct Flag {
 pub struct Loaded {
     /// The options.
     pub config: Config,
-    /// Problems that are not errors.
+    /// Warnings about the configuration that do not keep it from being used.
     pub warnings: Vec<String>,
     sources: BTreeMap<String, Source>,
 }
@@ -301,7 +301,8 @@ fn position(text: &str, offset: usize) -> (usize, usize) {
     (line, column)
 }
 
-/// The known name with the smallest edit distance, compared as a whole or by its last part.
+/// The known option name that is most similar to `name`, by edit distance. Dotted names are compared both in full and
+/// by the part after the last dot.
 fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> &'a str {
     let last = |path: &str| path.rsplit('.').next().unwrap_or_default().to_owned();
     known

@@ -32,13 +32,14 @@ pub struct Restore {
     /// The address at which the member will be reached
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8420")]
     advertise: String,
-    /// The member's id; a site stays assigned to this member if the id is the same as in the old group
+    /// The member's id; use the id from the old group to keep the sites that were assigned to that member
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
     /// The old group's key, from `portolan key export`; without it, the secrets in the backup stay sealed
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// With watch, the new group changes no cluster, zone or resource and calls no hook; use this for a staging copy
+    /// With the mode `watch`, the restored group changes no cluster, zone or resource and calls no hook; use this for a
+    /// staging copy
     #[arg(long, value_name = "watch|manage", default_value_t)]
     mode: Mode,
     #[command(flatten)]

@@ -110,7 +110,8 @@ fn build(root: &Path, target_dir: &Path, names: &[String]) -> Result<()> {
     cargo.args(["--profile", PROFILE, "--target-dir"]);
     cargo.arg(target_dir);
     cargo.args(names.iter().map(|it| format!("--package=portolan-{it}")));
-    // Remove the variables that describe the outer build, which has another target.
+    // Remove the `CARGO_CFG_*` environment variables, because they describe the target of the build that runs this
+    // script, and the plugins are built for another target.
     for (name, _) in env::vars_os() {
         if name.to_string_lossy().starts_with("CARGO_CFG_") {
             cargo.env_remove(name);

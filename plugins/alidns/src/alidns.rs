@@ -232,8 +232,9 @@ fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -
 }
 
 impl AliDns {
-    /// Lists records with their weights. With `needs_switch`, a record has a weight only if weighting is enabled for
-    /// its set. Without it, a request may be saved, and default weights may appear even if weighting is disabled.
+    /// Lists records with their weights. If `needs_switch` is true, a record has a weight only if weighting is enabled
+    /// for its set. If it is false, one API request may be skipped, but default weights may then appear even where
+    /// weighting is disabled.
     fn listed(
         &self,
         host: &dyn Host,
@@ -351,7 +352,7 @@ impl AliDns {
         self.client.call(host, "UpdateDNSSLBWeight", Effect::Write, &what, parameters).map(drop)
     }
 
-    /// The smallest TTL of the zone's edition.
+    /// The smallest TTL that the zone's edition (its pricing plan at Alibaba Cloud) allows.
     fn min_ttl(&self, host: &dyn Host, zone: &str) -> Result<u32, Error> {
         let what = format!("reading the limits of {zone}");
         let parameters =

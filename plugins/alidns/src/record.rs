@@ -74,8 +74,8 @@ impl ServiceRecord {
     }
 }
 
-/// The content that the service returns after a canonical content is written, or why the service would refuse or alter
-/// it.
+/// Predicts the record content that the DNS service returns after `content` (in canonical form) is written. The error
+/// says why the service would refuse or alter it.
 pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     if rtype == "TXT"
         && let Some(flaw) = txt_flaw(&txt_to_plain(content)?)

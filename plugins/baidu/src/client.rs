@@ -80,7 +80,8 @@ fn exchange(host: &dyn Host, what: &str, draft: Draft, effect: Effect) -> Result
     }
 }
 
-/// Signs and sends a request. The first HMAC covers the key's id and the time, the second the canonical request.
+/// Signs and sends a request. The signature takes two HMACs: the first covers the access key's id and the time, and the
+/// second covers the canonical request.
 fn send(host: &dyn Host, draft: Draft, effect: Effect) -> Result<Response, Error> {
     let time = Moment::at(host.now().seconds).extended();
     let draft = draft.header("x-bce-date", time.as_str().into()).session_token(

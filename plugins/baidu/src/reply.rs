@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::line;
 
-/// The edition that has lines for provinces.
+/// The number of the enterprise edition of Baidu's DNS service, which offers separate DNS lines for provinces.
 pub(crate) const ENTERPRISE: u32 = 2;
 
 /// The reply to any request. Each request fills in only its own fields, and an error fills in `code`, `message` and

@@ -22,7 +22,7 @@ pub(crate) struct Apply<'a> {
     pub(crate) host: &'a dyn Host,
     pub(crate) zone: &'a str,
     pub(crate) service_zone: &'a ZoneHandle,
-    /// Rereads a record set after the service has reported a duplicate.
+    /// A callback that rereads a record set after Cloudflare has refused a record as a duplicate.
     pub(crate) look: &'a Look<'a>,
     /// One result per change, in order. Each starts as `Applied`.
     pub(crate) results: Vec<Result<Outcome, Error>>,
@@ -115,8 +115,8 @@ impl Apply<'_> {
                 self.refuse(&[one], failure);
             }
             [] | [_] => self.refuse(&unit.iter().collect::<Vec<_>>(), failure),
-            // Several record sets replace a CNAME. Try them one by one, and delete the CNAME in the same transaction as
-            // the first set that the service accepts.
+            // Several new record sets replace one CNAME. Try the new sets one by one, and delete the CNAME in the same
+            // transaction as the first set that Cloudflare accepts.
             [first, ..] => {
                 let mut left = going;
                 for change in &coming {

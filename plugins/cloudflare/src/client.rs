@@ -37,7 +37,8 @@ impl ServiceZone {
         to_a_labels(&without_dot(&self.0.name))
     }
 
-    /// Whether the zone's records can be changed. The records of a secondary zone come from its primary server.
+    /// Whether the zone's records can be changed through the API. False for a secondary zone, whose records come from
+    /// its primary server.
     pub(crate) fn is_writable(&self) -> bool {
         self.0.kind != "secondary"
     }

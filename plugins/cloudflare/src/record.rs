@@ -39,7 +39,8 @@ pub(crate) const RECORD_TYPES: &[&str] = &[
     "URI",
 ];
 
-/// The type for a CNAME at the zone apex, which the service answers with the addresses of its target.
+/// The record type that stands for a CNAME at the zone apex. Cloudflare answers queries for such a record with the
+/// addresses of the CNAME's target.
 pub(crate) const ALIAS: &str = "ALIAS";
 
 /// The types whose records can be behind the service's proxy.
@@ -72,7 +73,7 @@ pub(crate) struct Entry {
     content: Option<String>,
     /// The priority of an MX or URI record, or of an SRV record in the API's older format.
     priority: Option<u16>,
-    /// The content, for types that the service keeps in parts.
+    /// The record's content as separate fields, for the record types that Cloudflare stores that way.
     data: Option<Value>,
     proxied: Option<bool>,
     comment: Option<String>,

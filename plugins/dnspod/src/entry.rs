@@ -44,7 +44,7 @@ pub(crate) struct Entry {
     pub(crate) grade: Option<String>,
     /// The code of a package (subscription plan).
     pub(crate) domain_grade: Option<String>,
-    /// The smallest TTL that a package allows.
+    /// The smallest TTL that a DNSPod package (subscription plan) allows.
     pub(crate) min_ttl: Option<u64>,
     /// The total number of records in a list.
     pub(crate) total_count: Option<u64>,
@@ -82,7 +82,7 @@ impl Entry {
         )
     }
 
-    /// The counts for an empty list, which the service may omit.
+    /// The totals of an empty list, all zero. They stand in for the totals that DNSPod may omit when a list is empty.
     pub(crate) fn count_of_nothing() -> Self {
         Self { total_count: Some(0), domain_total: Some(0), ..Self::default() }
     }

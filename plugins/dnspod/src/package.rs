@@ -4,8 +4,8 @@ use crate::entry::Entry;
 
 /// The highest TTL, in seconds.
 pub(crate) const MAX_TTL: u32 = 604_800;
-/// The smallest TTL that every package accepts. It applies if the service does not list the zone's
-/// package.
+/// The smallest TTL that every DNSPod package (subscription plan) accepts. It is used if DNSPod's list of packages
+/// lacks the zone's package.
 pub(crate) const COMMON_MIN_TTL: u32 = 600;
 
 /// The smallest TTL that the zone's DNSPod package (its subscription plan) allows, if that package is in `packages`.

@@ -49,7 +49,8 @@ impl Unsigned<'_> {
         )
     }
 
-    /// The chain of HMACs whose result is the signature. `credential` is the name of the SecretKey.
+    /// The chain of HMACs whose result is the signature. `credential` names the credential that holds the account's
+    /// `SecretKey`.
     pub fn chain(&self, credential: &str) -> HmacChain {
         let steps = vec![
             self.date().into_bytes(),

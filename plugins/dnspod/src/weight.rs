@@ -9,7 +9,7 @@ use portolan_plugin::{
     records::Record,
 };
 
-/// The weight that stands for "no weight" on the only served value of a set.
+/// The placeholder weight that means "no weight" when it is on the only enabled value of a record set.
 pub(crate) const ALONE: u32 = 1;
 
 /// Whether the record set has no enabled value other than `value`.
@@ -18,13 +18,15 @@ pub(crate) fn is_alone(set: &RecordSet, value: &RecordValue) -> bool {
     served.all(|other| other.content == value.content)
 }
 
-/// Returns a desired set as it will read back: without the placeholder weight on its only served value.
+/// Returns a desired record set as DNSPod will return it after a write. If only one of its values is served, that
+/// value's weight is just a placeholder, and is removed.
 pub(crate) fn normal(mut set: RecordSet) -> RecordSet {
     hide_alone(&mut set.values.iter_mut());
     set
 }
 
-/// Removes the placeholder weight from each record that is the only served value of its set. Also sorts the records.
+/// Sorts the records read from DNSPod. If a record is the only served value of its set, its weight is only a
+/// placeholder, and is removed.
 pub(crate) fn read(records: &mut [Record]) {
     fn key(record: &Record) -> [&str; 3] {
         [&record.key.name, &record.key.rtype, &record.key.line]

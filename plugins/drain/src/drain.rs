@@ -22,7 +22,7 @@ pub struct Settings {
     pub shards: Option<Vec<u64>>,
 }
 
-/// Empties shards.
+/// The migration policy that moves all slots off the shards that are to be removed.
 pub struct Drain {
     settings: Settings,
 }
@@ -64,7 +64,7 @@ impl Policy for Drain {
         }
 
         if reasons.is_empty() {
-            // The shard with the fewest slots comes first, so that one shard is free soon.
+            // Empty the shard with the fewest slots first, so that at least one shard is emptied soon.
             leaving.sort_by_key(|&shard| (map.owned(shard), shard));
             let goals = apportion(&shares(&map, &leaving));
             spread(&mut map, &mut draft, &goals, &leaving, |map, range, from, to| {

@@ -18,7 +18,7 @@ const CLOCK_SKEW: u64 = 30;
 /// How long a JWT is valid, in seconds. This is the maximum that Google allows.
 const LIFETIME: u64 = 3600;
 
-/// The settings of a binding, as `manifest.json` describes them.
+/// The settings of a Google Cloud DNS account, as `manifest.json` describes them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {

@@ -116,7 +116,8 @@ fn refusal(response: &Response, what: &str) -> Error {
     let reason = reply["error"]["errors"][0]["reason"].as_str().unwrap_or("error");
     let error = response.error(what, &format!("{reason}: {message}"));
     let text = error.text().to_owned();
-    // Decide by the reason, because Google also uses status 403 for rate limits and quotas.
+    // Classify the error by Google's `reason` field rather than by the HTTP status, because Google also uses status 403
+    // for rate limits and quotas.
     match reason {
         "rateLimitExceeded" | "userRateLimitExceeded" => response.throttled(text),
         "quotaExceeded" | "dailyLimitExceeded" => Error::Quota(text),

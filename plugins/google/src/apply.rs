@@ -15,7 +15,7 @@ use crate::{
 /// If the changes touch more names than this, the whole zone is read instead of each name.
 const NAMES_READ_SINGLY: usize = 8;
 
-/// What one change deletes and adds.
+/// The record set that one change deletes, and the record set that it adds.
 struct Write<'a> {
     /// The position of this change in the list of changes that the plugin was asked to apply.
     index: usize,
@@ -56,8 +56,8 @@ pub(crate) fn apply(
         }
         results.push(result);
     }
-    // If one side of a CNAME replacement cannot be written, drop the other side too. Otherwise the name would be left
-    // without an answer.
+    // Replacing a CNAME with other records, or the reverse, takes a delete and a create. If one cannot be written, drop
+    // the other too, because otherwise the name would be left without an answer.
     for (exchange, result) in blocked {
         for write in writes.extract_if(.., |it| it.exchange == exchange) {
             results[write.index] = result.clone();

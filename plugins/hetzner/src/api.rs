@@ -104,7 +104,7 @@ pub(crate) struct Body {
     pub(crate) labels: Option<BTreeMap<String, String>>,
 }
 
-/// One write request of a change.
+/// One of the API requests that together carry out a change of a record set.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Step {
     /// The request's URL path, relative to the path of the zone's record sets.

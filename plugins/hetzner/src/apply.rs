@@ -67,7 +67,8 @@ impl<'a> Apply<'a> {
     ) -> Result<Self, Error> {
         let api = &provider.api;
         let names = names_of(changes);
-        // Read the whole zone if it has no more pages than there are names. Otherwise read name by name.
+        // Read the whole zone if that takes no more requests (one per page) than reading each changed name separately.
+        // Otherwise read name by name.
         let whole = match names.len() {
             0 | 1 => None,
             pages => api.rrsets_within(host, zone, pages)?,
@@ -109,7 +110,8 @@ impl<'a> Apply<'a> {
                 follows: change.after.is_none() || !partners.is_empty(),
             };
             let job = match failed {
-                // Keep a set whose replacement cannot be written: the old answer is better than none.
+                // Do not delete a record set if the set that replaces it cannot be written: the old DNS answer is
+                // better than none.
                 Some(&other) if change.after.is_none() => Err(Error::Conflict(format!(
                     "{} {} was kept, because the related change of the {} under this name \
                      cannot be made",
@@ -136,7 +138,8 @@ impl<'a> Apply<'a> {
         settled.map(|result| result.unwrap_or(Ok(Outcome::Stale))).collect()
     }
 
-    /// Normalizes a change, and returns its result if nothing has to be written.
+    /// Normalizes a record set change. Returns the change's result if that is already decided without a write, for
+    /// example because the change is invalid or already in place.
     fn judge(&self, change: &mut Change) -> Option<Result<Outcome, Error>> {
         if let Some(after) = &mut change.after {
             match self.provider.normal(self.zone, after.clone()) {
@@ -253,7 +256,8 @@ impl<'a> Apply<'a> {
         standing(change, current.as_ref()).settled()
     }
 
-    /// Records the state after a change, so that later changes are checked for conflicts against it.
+    /// Updates the in-memory copy of the zone's record sets with a change, so that later changes are checked for
+    /// conflicts against the updated copy.
     fn remember(&mut self, change: &Change, name: &str) {
         self.standing.remove(&change.key);
         if let Some(after) = &change.after {

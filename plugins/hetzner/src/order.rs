@@ -13,8 +13,8 @@ pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     order.extend(numbered().filter_map(|(number, change)| {
         (change.after.is_some() && !exchanged(change)).then_some(number)
     }));
-    // Finish each name's CNAME replacement before starting the next, so that no name is without records while another
-    // is handled.
+    // Replacing a CNAME with other records, or the reverse, leaves the name without records between the delete and the
+    // create. Finish one name before starting the next, to keep that gap short.
     for (number, change) in numbered() {
         if order.contains(&number) || !exchanged(change) {
             continue;

@@ -86,8 +86,8 @@ async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
         matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.contains("not be followed")),
         "{results:?}"
     );
-    // When the check of an action is throttled, that change is checked again later, and the remaining changes are not
-    // sent.
+    // The vendor throttles the request that polls the status of the first change. That change is polled again later,
+    // and the remaining changes are not sent.
     let since = bench.now();
     let results = apply_with(
         &bench,
@@ -178,8 +178,8 @@ async fn throttling_ends_the_work_of_a_call_and_says_until_when() {
     for (asked, expected) in [
         (None, None),
         (Some(7), Some(6_000..=8_000)),
-        // The whole hourly quota is back only after 3,000 s, but the wait is capped because some requests are available
-        // much sooner.
+        // The vendor says that its hourly quota is fully restored only in 3,000 s. The plugin caps the wait, because
+        // part of the quota becomes available much sooner.
         (Some(3_000), Some(60_000..=60_000)),
     ] {
         let fits = |told: Option<u32>| match (&expected, told) {

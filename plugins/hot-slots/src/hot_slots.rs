@@ -22,7 +22,8 @@ pub struct Settings {
     /// How far above its share a shard's load must be before any slots move, in percent of the share. Slots then move
     /// until the excess is at most half this threshold.
     pub threshold_percent: f64,
-    /// The least load that a move must take away, in percent of the source shard's share.
+    /// The minimum load that a slot move must take off its source shard, in percent of that shard's fair share of the
+    /// load.
     pub min_gain_percent: f64,
     /// The policy plans nothing if the statistics are older than this many seconds.
     pub max_age_seconds: u64,
@@ -121,7 +122,7 @@ struct Shift {
     to: usize,
     /// How much more load the shard that would receive the slots can take.
     room: f64,
-    /// The least and the most load that the move should take away.
+    /// The minimum and the maximum load that a slot move should take off the overloaded shard.
     wanted: (f64, f64),
     /// A sentence about the hot shard's load and share, for the plan's texts.
     hot: String,

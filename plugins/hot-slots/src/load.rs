@@ -4,8 +4,8 @@ use portolan_plugin::migration::{SlotMap, SlotRange, per_slot, runs};
 
 use crate::Load;
 
-/// A range that carries at least this fraction of the wanted load is good enough. The shortest such range is chosen,
-/// because every moved slot has a cost.
+/// A slot range is good enough to move if it carries at least this fraction of the load that should be moved. The
+/// shortest such range is chosen, because every moved slot has a cost.
 const GOOD_ENOUGH: f64 = 0.8;
 
 /// The load of each slot.

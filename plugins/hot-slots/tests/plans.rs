@@ -143,7 +143,8 @@ fn settings() -> impl Strategy<Value = String> {
     })
 }
 
-/// Clusters with nearly complete statistics, and with enough healthy shards to give the policy work.
+/// Generates cluster snapshots with nearly complete statistics, and with enough healthy shards for the balancing policy
+/// to have slots to move.
 fn busy() -> impl Strategy<Value = Snapshot> {
     snapshots().prop_map(|mut snapshot| {
         let first = snapshot.statistics.first().map(|statistics| statistics.range.first);

@@ -211,7 +211,8 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
         (None, "DNS.0005" | "DNS.0013" | "DNS.0030" | "DNS.0040" | "DNS.1802") => Error::Auth(text),
         (None, "DNS.0301" | "DNS.0302") => Error::NotFound(text),
         (None, "DNS.0004" | "DNS.0313") => return Failure::Gone(Error::NotFound(text)),
-        // 0209: the zone is in transition; 0314: the set is in transition; 0021: the service could not get a lock.
+        // Huawei Cloud's codes for a temporary state. 0209: the zone is still being changed; 0314: the record set is
+        // still being changed; 0021: the service could not get a lock.
         (None, "DNS.0021" | "DNS.0209" | "DNS.0314") => {
             return Failure::Unsteady(Error::Transient(text));
         }

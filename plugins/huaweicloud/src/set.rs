@@ -144,9 +144,9 @@ impl Set {
 pub(crate) enum Place<'a> {
     /// No record set exists.
     Free,
-    /// One set, which the daemon can manage.
+    /// Exactly one record set exists for the key, and the daemon can manage it.
     One(&'a Set),
-    /// An alias or several weighted sets, which the daemon cannot manage. The text gives the reason.
+    /// The key has an alias or several weighted record sets, which the daemon cannot manage. The text gives the reason.
     Closed(&'static str),
 }
 

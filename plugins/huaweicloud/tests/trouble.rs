@@ -59,7 +59,8 @@ async fn throttled_updates_of_several_sets_are_not_tried_one_by_one() {
     assert!(results.iter().all(|r| matches!(r, Err(Error::Throttled(_)))));
     assert_eq!(bench.writes(since).len(), 1);
 
-    // Updates whose answer was lost are not repeated one by one either.
+    // If the response to a batch of updates is lost, the updates are not retried one by one, just as they are not after
+    // throttling.
     bench.vendor.trouble(When::Writes, Trouble::Silence);
     let since = bench.now();
     let results = bench.apply(changes.clone());

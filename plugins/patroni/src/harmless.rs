@@ -43,8 +43,8 @@ fn is_harmless(name: &str, value: &Value) -> bool {
         }
         _ if NUMBERS.contains(&name) => integer(value).is_some(),
         _ => match name.strip_prefix("postgresql.parameters.") {
-            // The primary already runs with the same PostgreSQL parameters, so only those that affect standbys are
-            // suspect.
+            // The primary already runs with the same PostgreSQL parameters, so only parameters that affect standbys
+            // could cause a problem.
             Some(parameter) => {
                 word.is_empty()
                     || ![

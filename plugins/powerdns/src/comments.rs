@@ -7,7 +7,8 @@ use portolan_plugin::dns::{Error, RecordSet};
 use crate::api::Comment;
 
 pub(crate) const ATTRIBUTE: &str = "comments";
-/// The account name on the comment that Portolan writes.
+/// Each PowerDNS comment has an `account` field that names its author. This is the value for comments that Portolan
+/// writes.
 pub(crate) const ACCOUNT: &str = "portolan";
 
 fn entry(comment: &Comment) -> String {

@@ -77,7 +77,8 @@ pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     (!found.is_empty()).then(|| RecordSet::new(key, TTL, parts.iter().map(value).collect()))
 }
 
-/// The writes that apply a change of the `LINES` set. They must be sent in one request.
+/// The writes that apply a change of the `LINES` record set, which holds the imported mapping of IP networks to ISP
+/// lines. They must be sent in one request.
 pub(crate) fn writes(change: &Change, rrsets: &[RrSet], zone: &str) -> Result<Vec<Write>, Error> {
     let name = name(zone);
     let values = change.after.iter().flat_map(|set| &set.values);
@@ -102,7 +103,8 @@ pub(crate) fn writes(change: &Change, rrsets: &[RrSet], zone: &str) -> Result<Ve
     Ok(writes)
 }
 
-/// The name and text of each record that stores these parts of the line data, including the index.
+/// The name and text of each DNS record that stores the mapping of networks to ISP lines: one record for each of
+/// `parts`, and an index record that lists them.
 fn records(name: &str, mut parts: Vec<&str>) -> Vec<(String, String)> {
     parts.sort_by_key(|part| first_address(part));
     let (mut records, mut index) = (Vec::new(), Vec::new());
@@ -118,7 +120,7 @@ fn first_address(part: &str) -> &str {
     part.split(':').next().unwrap_or_default()
 }
 
-/// The Lua records at the name and below it, with their names.
+/// PowerDNS's Lua record sets at the domain name `name` and at its subdomains, each with its own name.
 fn stored<'a>(rrsets: &'a [RrSet], name: &str) -> impl Iterator<Item = (String, &'a RrSet)> {
     let (name, below) = (name.to_owned(), format!(".{name}"));
     let code = rrsets.iter().filter(|it| it.rtype == LUA && !it.records.is_empty());

@@ -148,7 +148,8 @@ impl Lines {
                     branch(group, &served(set));
                 }
             }
-            // Networks from the settings take precedence over imported ones, even if their line has no set.
+            // Networks from the plugin's settings take precedence over imported networks, even if the ISP line that the
+            // settings give them has no record set.
             for group in outermost.iter().filter(|group| answer(&group.line).is_none()) {
                 match nearest(&group.line) {
                     Some(answer) => branch(group, &answer),

@@ -47,8 +47,8 @@ pub(crate) fn lineage(line: &str) -> Vec<&str> {
     }
 }
 
-/// IP networks of one ISP line that have the same nesting depth, so that a client's address can be matched against them
-/// in one step.
+/// IP networks of one ISP line that are nested equally deep within the networks of other lines. A client's address can
+/// be matched against all networks of a group in one step.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) line: String,

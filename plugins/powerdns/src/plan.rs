@@ -14,7 +14,8 @@ use crate::{
     zone::Zone,
 };
 
-/// Writes that must be made together, and the indices of their changes.
+/// A group of writes to PowerDNS that must be sent together, with the indices of the requested record set changes that
+/// they carry out.
 #[derive(Debug)]
 pub(crate) struct Portion {
     pub(crate) changes: Vec<usize>,

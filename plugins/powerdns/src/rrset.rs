@@ -55,7 +55,8 @@ pub(crate) fn replace(wanted: &RecordSet, current: Option<&RrSet>) -> Write {
 /// `None` if the set has no comments.
 pub(crate) fn only_comments(wanted: &RecordSet, current: Option<&RrSet>) -> Option<Write> {
     let write = replace(wanted, current);
-    // The server deletes comments with their last record, so unchanged comments are sent too.
+    // PowerDNS deletes a record set's comments together with its last record, so send the comments even if they have
+    // not changed.
     let comments =
         write.comments.or_else(|| Some(current?.comments.clone())).filter(|it| !it.is_empty())?;
     Some(Write { records: Vec::new(), comments: Some(comments), ..write })

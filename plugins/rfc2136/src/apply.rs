@@ -38,7 +38,8 @@ pub(crate) struct Apply<'a> {
 }
 
 impl Apply<'_> {
-    /// Makes the changes. The outer error means that nothing was changed.
+    /// Makes the record set changes, and returns a result for each. If the call as a whole returns an error, nothing
+    /// was changed.
     pub(crate) fn all(&self, changes: &[Numbered]) -> Result<Vec<Settled>, Error> {
         let zone = self.read(changes)?;
         let mut settled = Vec::with_capacity(changes.len());
@@ -170,7 +171,8 @@ impl Apply<'_> {
         self.host.log(Level::Info, "update refused, sending it in parts", &fields);
     }
 
-    /// The result of a change whose message was refused and cannot be split any further.
+    /// Determines the outcome of a record change after the server has refused its DNS UPDATE message, when that message
+    /// cannot be split into smaller ones.
     fn explain(&self, write: &Write, part: &[&Write], reason: &NotMade) -> Result<Outcome, Error> {
         let key = &write.change.key;
         if let NotMade::Refused(error) | NotMade::Failed(error) = reason {

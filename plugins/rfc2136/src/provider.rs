@@ -155,8 +155,8 @@ impl Provider for Rfc2136 {
                 }
             }
         }
-        // Fail the whole call only if every view failed, because such an error tells the caller that nothing was
-        // changed.
+        // Fail the whole call only if every view (the server's copy of the zone for one ISP line) failed, because such
+        // an error tells the caller that nothing was changed.
         match unread.pop() {
             Some(error) if unread.len() + 1 == views => Err(error),
             _ => Ok(results),

@@ -84,7 +84,7 @@ impl From<Algorithm> for message::Algorithm {
 }
 
 impl Settings {
-    /// The views, with the one of the line `default` first.
+    /// The server's DNS views, one for each ISP line. The view for the line `default` comes first.
     pub(crate) fn views(&self) -> Result<Vec<View>, Error> {
         let mut views = vec![View {
             line: DEFAULT_LINE.to_owned(),

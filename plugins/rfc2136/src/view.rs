@@ -151,7 +151,7 @@ impl View {
         Ok((answer.rcode == NOERROR).then(|| stood.collect()))
     }
 
-    /// Sends an update.
+    /// Sends a DNS UPDATE message for the zone.
     pub(crate) fn update(
         &self,
         host: &dyn Host,
@@ -175,7 +175,8 @@ impl View {
         }
     }
 
-    /// Whether the server accepts an update with this key that changes nothing.
+    /// Whether the DNS server accepts dynamic updates signed with this key. This is tested with an update that changes
+    /// nothing.
     pub(crate) fn takes_updates(&self, host: &dyn Host, zone: &str) -> bool {
         let what = format!("asking whether {zone} can be changed");
         let nothing = Update::of(zone).finish();

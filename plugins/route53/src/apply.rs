@@ -122,8 +122,8 @@ impl<'a> Apply<'a> {
         result
     }
 
-    /// Stops sending requests after `error`. The remaining changes fail with that error, or with a transient one if it
-    /// is an unknown outcome, because they were certainly not made.
+    /// Stops sending requests after `error`. The remaining changes fail with the same error. If `error` is an unknown
+    /// outcome, they fail with a transient error instead, because they were certainly not made.
     fn stop(&mut self, error: &Error) {
         self.stopped = Some(match error {
             Error::UnknownOutcome(text) => {
@@ -187,8 +187,8 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Records the result of a refused change. It rereads the zone first, because another writer may have made the
-    /// change or made it stale.
+    /// Records the result of a change that Route 53 has refused. It rereads the affected record sets first, because
+    /// another writer may already have made the same change, or a different one that makes this change outdated.
     fn judge(&mut self, number: usize, error: Error) {
         let Some(standing) = self.read_again(number) else {
             return;

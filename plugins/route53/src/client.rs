@@ -187,7 +187,8 @@ impl<'a> Refusal<'a> {
             "Throttling" | "ThrottlingException" | "PriorRequestNotComplete" => {
                 response.throttled(text)
             }
-            // The daemon's clock differs from the service's by more than five minutes.
+            // Route 53 reports an expired signature when the daemon's clock differs from its own by more than five
+            // minutes.
             "SignatureDoesNotMatch" | "RequestExpired" if message.contains("xpired") => {
                 Error::Auth(format!("{text}; check the daemon's clock"))
             }

@@ -136,7 +136,8 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
             .any(|(after, current)| current.is_some_and(is_geo) || after.key.line != DEFAULT_LINE);
     let mut creates = Vec::new();
     if by_place {
-        // Convert the simple set to the default geolocation, so that it keeps serving all other clients.
+        // Convert the record set with simple routing to a geolocation set for the default location, so that it keeps
+        // serving the clients that no other location matches.
         for simple in staying.iter().filter(|set| set.routing == Routing::Simple) {
             deletes.push((*simple).clone());
             creates.push(RrSet { routing: Routing::by_place(DEFAULT_LINE), ..(*simple).clone() });

@@ -97,7 +97,7 @@ impl RrSet {
         })
     }
 
-    /// The service's form of a desired set.
+    /// Converts a desired record set to the form that Route 53's API uses.
     pub(crate) fn of(set: &RecordSet, routing: Routing) -> Self {
         let rtype = &set.key.rtype;
         let content = |value: &RecordValue| to_service(rtype, &value.content);
@@ -149,7 +149,8 @@ impl RrSet {
         let values = self.values.iter().map(value).collect();
         let key = RecordKey::new(self.name.clone(), self.rtype.clone(), self.line()?);
         Some(RecordSet {
-            // Keep the `SetIdentifier` in `extras`, even if another tool chose it.
+            // Keep Route 53's `SetIdentifier` of the record set in `extras`, even if another tool chose that
+            // identifier.
             extras: match &self.routing {
                 Routing::Geo { id, .. } => id.clone(),
                 Routing::Simple | Routing::Other => String::new(),

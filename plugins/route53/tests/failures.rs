@@ -54,7 +54,7 @@ async fn cname_and_its_replacement_change_in_one_transaction() {
     assert_eq!(bench.writes(since).len(), 1);
     assert!(same(&bench.only(WWW), &www(&["192.0.2.1"])));
 
-    // In the other direction, the address set stays if the CNAME that replaces it is refused.
+    // Now replace addresses with a CNAME: the address set must stay if the CNAME is refused.
     bench
         .vendor
         .insert(

@@ -100,7 +100,8 @@ async fn lines_map_to_geolocations_and_default_covers_the_rest() {
     bench.apply(vec![create(everyone.clone())]);
     assert_eq!(bench.vendor.sets_of("www.example.com.").await[0].get("SetIdentifier"), None);
 
-    // The first geolocation set turns the simple set into the default location, in the same transaction.
+    // Adding the first geolocation record set converts the existing simple set into the set for Route 53's default
+    // location, in the same transaction.
     let china = set(WWW, "A", "country-CN", &["192.0.2.2"]);
     let since = bench.now();
     assert_eq!(bench.apply(vec![create(china.clone())]), [Ok(Outcome::Applied)]);
@@ -112,7 +113,7 @@ async fn lines_map_to_geolocations_and_default_covers_the_rest() {
     assert!(same(&bench.standing(&everyone), &everyone));
     assert!(same(&bench.standing(&china), &china));
 
-    // Each set changes on its own, and another name's set on the same line stays.
+    // Changing the set of one line must not affect the name's other lines, or another name's set on the same line.
     let other = set("other.example.com", "A", "country-CN", &["192.0.2.8"]);
     bench.apply(vec![create(other.clone())]);
     let next = set(WWW, "A", "country-CN", &["192.0.2.3"]);
@@ -176,7 +177,8 @@ async fn unmanaged_sets_are_restricted_and_not_changed() {
     );
     assert_eq!(bench.vendor.sets(ZONE).await, before);
 
-    // A managed geolocation set can be created beside an unmanaged one, and a set of another type beside any set.
+    // Portolan can create a geolocation record set at a name that has a geolocation set which it cannot manage. It can
+    // also create a set of a different record type next to any existing set.
     let results = bench.apply(vec![
         create(address("g.example.com", "192.0.2.9")),
         create(set("w.example.com", "TXT", "default", &["\"x\""])),

@@ -16,8 +16,9 @@ pub use crate::bindings::attributed::exports::portolan::dns::provider::{
 use crate::dns::RecordSet;
 use crate::records::Record;
 
-/// The separator that begins each entry in `extras`. An attribute entry has the fields content, name, kind and texts. A
-/// fact is an entry with an empty content.
+/// The separator that begins each entry in a record set's `extras` string. An entry for a record's attribute has four
+/// fields: the record's content, and the attribute's name, kind and texts. An entry with an empty content describes how
+/// the whole set is served, such as whether it is proxied.
 const ENTRY: char = '\u{1e}';
 /// The separator that ends each field of an entry in `extras`.
 const FIELD: char = '\u{1f}';
@@ -115,7 +116,8 @@ impl RecordSet {
         are_met(wanted, None, &self.extras)
     }
 
-    /// The facts about how the service serves this set: proxy, effective TTL and restriction.
+    /// The provider-specific properties of this record set: whether it is proxied, the TTL that resolvers really get,
+    /// and whether it is read-only.
     pub fn facts(&self) -> Facts {
         let text = |name| find(&self.extras, "", name).map(AttributeValue::into_text);
         Facts {
@@ -157,8 +159,8 @@ impl RecordSet {
     }
 }
 
-/// Whether a record's `extras` text has the attribute values of the desired set `wanted`. If `only` gives a record's
-/// content, just that record's attributes are compared.
+/// Whether the record attributes encoded in `extras` have the values that the desired set `wanted` asks for. If `only`
+/// is given, compares just the attributes of the record with that content.
 pub(crate) fn are_met(wanted: &RecordSet, only: Option<&str>, extras: &str) -> bool {
     entries(&wanted.extras)
         .filter(|it| !it.0.is_empty() && only.is_none_or(|only| only == it.0))

@@ -54,8 +54,8 @@ pub mod records {
 pub mod attributed {
     wit_bindgen::generate!({
         path: "wit/dns-0.3.0",
-        // Include the interface in a world with a different name, because the generated export macro is named after the
-        // world and must not clash with that of version 0.2.0.
+        // Include the interface in a WIT world with a different name. The generated export macro is named after the
+        // world, and must not clash with the macro generated for version 0.2.0 of the interface.
         inline: "package portolan:sdk;
                  world attributed-provider { include portolan:dns/dns-provider@0.3.0; }",
         world: "portolan:sdk/attributed-provider",

@@ -27,7 +27,7 @@ pub trait Host {
     /// Sends a request with credentials in its query or body. Prefer [`crate::http::Request::send_parts`].
     fn send_parts(&self, request: &http::PartsRequest) -> Result<http::Response, http::Error>;
 
-    /// Computes a plain hash of a text with credentials.
+    /// Computes an unkeyed hash (not an HMAC) of a message whose parts may include credentials.
     fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError>;
 
     /// Like [`Host::digest`], with MD5. The default is an error; [`Daemon`] and the host for tests compute it.
@@ -50,7 +50,7 @@ pub trait Host {
         data: &[u8],
     ) -> Result<Vec<u8>, CredentialError>;
 
-    /// Whether the binding has a credential, or an unexpired token, of this name.
+    /// Whether the plugin's configured account (its binding) has a credential, or an unexpired token, of this name.
     fn holds(&self, credential: &str) -> bool;
 
     /// Drops a token that the service no longer accepts.

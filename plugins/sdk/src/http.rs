@@ -143,7 +143,7 @@ impl Request {
     }
 }
 
-/// An HTTP response, together with the effect of its request.
+/// An HTTP response, together with whether its request was a read or a write.
 #[derive(Clone, Debug)]
 pub struct Response {
     raw: RawResponse,

@@ -35,8 +35,8 @@ impl Codes {
         place.map_or(code, |place| SHARED[place])
     }
 
-    /// The result of [`Provider::lines`](crate::Provider::lines) for the service's codes and labels: the default line
-    /// first, and each line once.
+    /// Converts the DNS service's line codes and labels to the result of [`Provider::lines`](crate::Provider::lines).
+    /// The default line comes first, and each line appears once.
     pub fn list(&self, lines: Vec<(String, String)>) -> Vec<DnsLine> {
         let mut listed =
             vec![DnsLine { code: DEFAULT_LINE.to_owned(), label: "Default".to_owned() }];

@@ -27,8 +27,8 @@ fn failed(error: MessageError, effect: Effect) -> Error {
         MessageError::Invalid(text) => Error::Invalid(text),
         MessageError::KeyRefused(text) => Error::Auth(text),
         MessageError::NotSent(text) => Error::Transient(text),
-        // Trust an unsigned refusal only for a read, where it can at worst make the zone look unavailable. For a write,
-        // the outcome is unknown.
+        // Believe a DNS server's unsigned refusal only for a read, where a forged one can at worst make the zone look
+        // unavailable. For a write, report the outcome as unknown.
         MessageError::UnsignedRefusal(refusal) => match (effect, refusal.code) {
             (Effect::Read, NOTAUTH) => Error::NotFound(refusal.message),
             (Effect::Read, REFUSED) => Error::Auth(refusal.message),

@@ -65,7 +65,8 @@ pub fn notifier<N: Notifier>(json: &str) -> Result<N, Failure> {
     N::new(settings)
 }
 
-/// Posts JSON to a URL that may have credentials in its path or query. Any response counts as success.
+/// Posts JSON to a URL that may have credentials in its path or query. Returns `Ok` for any HTTP response, whatever its
+/// status, so the caller must check the status.
 pub fn post_json(host: &dyn Host, url: Vec<Part>, body: &Value) -> Result<Response, Failure> {
     let request = PartsRequest {
         method: Method::Post,

@@ -13,7 +13,7 @@ pub fn start<T: FromStr>(cursor: Option<&str>, first: T) -> Result<T, Error> {
     cursor.parse().map_err(|_| Error::Invalid(format!("`{cursor}` is not a cursor of this list")))
 }
 
-/// A page to read.
+/// The position of the page to request from a paginated list.
 #[derive(Clone, Copy, Debug)]
 pub struct Page {
     /// The page's number, counted from 1.

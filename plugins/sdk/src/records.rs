@@ -58,8 +58,9 @@ impl Item for Record {
 
 /// The operations of a provider whose DNS service manages individual records instead of record sets.
 pub trait Records: Provider {
-    /// Set this if the service's error codes do not distinguish a duplicate, a conflict with a CNAME or a deleted
-    /// record from other bad input. After a refusal, [`apply`] then rereads the name to find the cause.
+    /// Set this if the DNS service reports a duplicate record, a conflict with a CNAME or an already deleted record
+    /// with the same error code as other bad input. When a write is refused, [`apply`] then reads the name's records
+    /// again to find the cause.
     const VAGUE_REFUSALS: bool = false;
 
     /// All records of the zone or of one name, of any type, or an error if some cannot be read.

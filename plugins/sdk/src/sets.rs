@@ -121,11 +121,12 @@ pub fn holds<T: AsRef<str>>(record_types: &[T], rtype: &str) -> bool {
 /// Whether the existing record set matches a requested change's old state, its new state, or neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// The set already matches the change's `after`.
+    /// The record set at the provider already has the data that the change would write (`after`).
     AsWanted,
     /// The set matches the change's `before`, so the change can be made.
     AsBefore,
-    /// The set matches neither `before` nor `after`: another writer has changed it.
+    /// The existing record set matches neither the change's `before` nor its `after` state: another writer has changed
+    /// it.
     Moved,
 }
 

@@ -55,7 +55,7 @@ struct Move {
 pub(crate) struct Placement<'s> {
     pub(crate) lines: Vec<PlacedLine<'s>>,
     sites: BTreeMap<&'s str, Gauge>,
-    /// The smallest amount that can move, in hundredths of a line's demand.
+    /// The smallest share of an ISP line's traffic that can be moved to another site, in percent of that line's demand.
     step: u32,
 }
 
@@ -121,8 +121,8 @@ impl<'s> Placement<'s> {
         gauge.limit.map_or(0, |limit| gauge.carried - limit)
     }
 
-    /// How many hundredths of a line's demand, up to `most`, a candidate site can take without exceeding the limit that
-    /// `limit` selects.
+    /// How much of an ISP line's demand a candidate site can take, in hundredths of that demand and at most `most`. The
+    /// function `limit` picks which of the site's load limits must not be exceeded.
     fn room(
         &self,
         line: &PlacedLine<'_>,
@@ -191,8 +191,8 @@ impl<'s> Placement<'s> {
 }
 
 impl<'s> PlacedLine<'s> {
-    /// Starts the line at the sites that serve it now and are still candidates, or else at the sites that Portolan's
-    /// default steering chooses.
+    /// Creates the initial placement of an ISP line: the sites that serve it now and are still eligible, or else the
+    /// sites that Portolan's default steering chooses.
     fn new(line: &'s Line, spread: bool) -> Option<Self> {
         let usual = parts_of(line, &line.built_in)?;
         let present = parts_of(line, &line.owners).filter(|it| spread || it.contains(&PARTS));
@@ -209,7 +209,8 @@ impl<'s> PlacedLine<'s> {
         &self.line.candidates[candidate].site
     }
 
-    /// The first site that serves less of the line than Portolan's default steering would give it.
+    /// The first site that gets a smaller share of the ISP line's traffic than Portolan's default steering would give
+    /// it.
     pub(crate) fn displaced_from(&self) -> Option<&'s str> {
         let lacking = (0..self.parts.len()).find(|&it| self.parts[it] < self.usual[it]);
         lacking.map(|it| self.site(it))
@@ -236,7 +237,8 @@ fn parts_of(line: &Line, shares: &[Share]) -> Option<Vec<u32>> {
     let weight = |site: &str| shares.iter().find(|it| it.site == site).map_or(0, |it| it.weight);
     let weights = Vec::from_iter(line.candidates.iter().map(|it| weight(&it.site)));
     let total = Some(weights.iter().sum::<u32>()).filter(|it| *it > 0)?;
-    // Rounding the running sums, instead of each weight, gives exactly a hundred parts.
+    // Round the running total of the weights, instead of each weight, so that the resulting percentages add up to
+    // exactly 100.
     let (mut sum, mut given) = (0, 0);
     let parts = weights.iter().map(|weight| {
         sum += weight;

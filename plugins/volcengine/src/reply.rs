@@ -46,7 +46,8 @@ impl Zone {
             Some("ultimate_inner") => (4, 1),
             Some("enterprise_inner") => (3, 60),
             Some("professional_inner") => (2, 300),
-            // For other editions, assume the free edition's limits, which are valid in all editions.
+            // For any other edition (subscription plan) of the DNS service, assume the free edition's limits, which are
+            // valid in all editions.
             _ => (1, 600),
         };
         HostedZone { name: self.zone_name, id: self.id.to_string(), edition, min_ttl }

@@ -91,8 +91,8 @@ impl Provider for Volcengine {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let mut set = sets::normalize(zone, wanted, &CAPS)?;
-        // Drop the weight of a single value, where it has no effect, so that a failover to one site needs no load
-        // balancing.
+        // Drop the weight if the set has only one value, because it has no effect there. A failover to a single site
+        // then does not need Volcengine's load balancing feature.
         if let [only] = set.values.as_mut_slice() {
             only.weight = None;
         }
@@ -109,8 +109,8 @@ impl Provider for Volcengine {
 }
 
 impl Records for Volcengine {
-    /// Refusals need a reread to be classified, because the service's error code for a conflict with a CNAME is
-    /// unknown.
+    /// When a write is refused, the name's records must be read again to find the cause, because it is not known which
+    /// error code Volcengine uses for a conflict with a CNAME.
     const VAGUE_REFUSALS: bool = true;
 
     fn records(

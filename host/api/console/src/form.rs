@@ -75,8 +75,8 @@ struct Input {
 struct Case {
     select: String,
     is_chosen: bool,
-    /// Whether this group of form fields was active before the edit. A `<select>` turns the group on or off, and this
-    /// is judged by its value in the stored document.
+    /// Whether this group of form fields was active before the edit. A `<select>` turns the group on or off, so this is
+    /// derived from the value that the stored document has for that `<select>`.
     was_chosen: bool,
     /// The index of the enclosing group, if this conditional group of form fields is nested in another.
     within: Option<usize>,

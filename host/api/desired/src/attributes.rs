@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::section::{Entries, SectionEntry};
 use crate::wanted::WantedEntry;
 
-/// The attributes of record sets as they are in the store. They are saved here when the attributes from the DNS
-/// provider are merged into the sets for display.
+/// A copy of the record sets' attributes as they are in Portolan's store. The copy is made before the attributes
+/// reported by the DNS provider are merged into the sets for display.
 pub(crate) type OwnAttributes = BTreeMap<RecordKey, Attributes>;
 
 /// Merges the attributes that the DNS providers report into `sets`, for display. For each record set that this
@@ -39,9 +39,9 @@ pub(crate) async fn show(
     Ok(replaced)
 }
 
-/// Hides unmanaged attributes of the stored services before they are compared with a request. An attribute is unmanaged
-/// if the request sets it to `null` and only the DNS provider has a value for it. Otherwise it would show as a
-/// difference after every apply.
+/// Hides unmanaged attributes of the stored services before they are compared with a request, because they would
+/// otherwise show as a difference after every apply. An attribute is unmanaged if the request sets it to `null` and
+/// only the DNS provider has a value for it.
 pub(crate) async fn hide_unmanaged(
     store: &SteeringStore,
     wanted: &BTreeMap<String, WantedEntry>,

@@ -8,8 +8,8 @@ use portolan_dns::{Desired, RecordKey};
 const CHALLENGE: &str = "_acme-challenge.";
 /// How the text of an external-dns ownership record begins, unless it is encrypted.
 const HERITAGE: &str = "heritage=external-dns";
-/// The prefix of the first label in the name of an external-dns ownership record, if that label gives the record's ISP
-/// line. `OWNER` is the `--txt-prefix` that the manual recommends.
+/// An external-dns ownership record can encode its ISP line in the first label of its name; `LINE` is the prefix of
+/// such a label. `OWNER` is the value for external-dns's `--txt-prefix` that Portolan's manual recommends.
 const LINE: &str = "_line-";
 const OWNER: &str = "_owner_";
 
@@ -43,8 +43,9 @@ fn is_claim(set: &Desired) -> bool {
             || set.values.iter().any(|it| it.content.contains(HERITAGE)))
 }
 
-/// The names and types that an external-dns ownership record claims. `_owner_a.www` claims the A records of `www`.
-/// Without a prefix, `a-www` does, and so does `www` in older versions of external-dns.
+/// The names and record types that an ownership TXT record of external-dns marks as owned. For example, a TXT record at
+/// `_owner_a.www` marks the A records of `www`. If no prefix is configured, the TXT record is at `a-www` instead, or at
+/// `www` itself in older versions of external-dns.
 fn claimed(claim: &RecordKey) -> Vec<(String, String)> {
     let pair = |rtype: &str, name: &str| {
         let wildcard = name.strip_prefix("_any.").map(|rest| format!("*.{rest}"));

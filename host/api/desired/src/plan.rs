@@ -138,8 +138,8 @@ impl Planner<'_> {
             let named = SectionEntry::default();
             let named = Some(&named).filter(|_| info.rights == Rights::ByName);
             let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
-            // Replace the "access denied" message, which would reveal to the client which zone the existing entry is
-            // in.
+            // An entry with this name may already exist in a zone that the client may not read. Do not use the usual
+            // "access denied" message then, because it would name that zone.
             let other = before.as_ref().and_then(|it| unreadable(&name, it));
             let other = other.map(|_| {
                 message!(
@@ -155,8 +155,8 @@ impl Planner<'_> {
             let Some(mut after) = entry else { continue };
             if let Some(before) = &before {
                 section.inherit(&mut after.fields, &before.fields);
-                // For kinds of entries that exist even if they were never written, keep each stored setting that the
-                // desired-state file leaves out.
+                // Some kinds of entry always exist, even if nobody has created them. For those, keep each stored
+                // setting that the desired-state file leaves out.
                 for (field, value) in before.fields.iter().filter(|_| info.is_implied) {
                     if after.written.get(field).is_none_or(serde_json::Value::is_null) {
                         after.fields.insert(field.clone(), value.clone());

@@ -67,8 +67,8 @@ struct Rehearsal<'a> {
     context: &'a Context<'a>,
     plan: &'a Plan,
     problems: Vec<StateProblem>,
-    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
-    /// these zones have no provider.
+    /// The zones listed by provider entries of the request that turned out to be invalid. Those entries are already
+    /// reported as errors, so these zones get no further error for having no provider.
     zones_in_doubt: BTreeSet<ZoneName>,
 }
 
@@ -193,7 +193,7 @@ impl Rehearsal<'_> {
     }
 
     /// Adds a validation error to the dry run's list of problems. If the DNS name `name` is in use by a stored record
-    /// set or service that the applied files omit, the message adds that `--prune` would delete it.
+    /// set or service that the applied files omit, the message adds that `--prune` would delete that set or service.
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {

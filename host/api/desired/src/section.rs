@@ -84,7 +84,8 @@ impl SectionInfo {
         }
     }
 
-    /// What a role needs rights on to access this entry: the entry's name, its zone, or the whole scope.
+    /// The object on which a role needs rights to access this desired-state entry: the entry itself by name, the
+    /// entry's zone, or everything in the section's permission scope.
     pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a SectionEntry) -> Target<'a> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -113,7 +114,8 @@ impl SectionInfo {
         places
     }
 
-    /// Takes the secrets out of fields, and leaves [`SET`] in their places.
+    /// Removes the secret values from an entry's `fields` and returns them, leaving the placeholder [`SET`] in the
+    /// place of each.
     pub(crate) fn take_secrets(&self, fields: &mut Fields) -> Result<Secrets, InvalidField> {
         let mut secrets = Secrets::new();
         for (path, place) in self.secrets_in(fields) {

@@ -19,8 +19,8 @@ use tokio::sync::watch;
 /// checked with a provider is accepted.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reach {
-    /// Whether providers outside the group may be called. False for a request that cannot be applied, which must not
-    /// send credentials anywhere.
+    /// Whether external DNS providers may be called. False for a request whose desired state cannot be applied, because
+    /// such a request must not send credentials anywhere.
     pub(crate) remote: bool,
     /// Whether the embedded DNS server is asked which ISP lines it knows. False while a data source that maps networks
     /// to ISP lines is still empty, because the server does not know that source's lines yet.

@@ -47,8 +47,9 @@ enum Item {
     ZoneQuery,
     /// The cluster is named by the path parameters `{namespace}` and, optionally, `{cluster}`.
     Cluster,
-    /// The guard does not parse the item's name, which is a key in the path or body, or the site whose addresses a
-    /// router reports. The handler must check the client's rights on that item.
+    /// The access check in front of the handler does not find out which item the request accesses. The item is a KV key
+    /// in the path or body, or the site whose addresses a router reports. The handler itself must check the client's
+    /// rights on that item.
     Unread,
 }
 

@@ -233,7 +233,8 @@ fn origin(request: &Request) -> Result<Option<Origin>, ApiError> {
     let origin = text(origin);
     match Origin::parse(&origin).filter(|_| second.is_none()) {
         Some(parsed) => Ok(Some(parsed)),
-        // Browsers send `null` for a page with an opaque origin, such as one in a sandboxed frame.
+        // Treat an unparsable `Origin` header as a foreign origin. This includes `null`, which browsers send for a page
+        // with an opaque origin, such as one in a sandboxed frame.
         None => Err(foreign(&origin)),
     }
 }

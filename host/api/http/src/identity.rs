@@ -54,7 +54,8 @@ impl Client {
         client.ok_or_else(|| ApiError::internal("the request has passed no guard"))
     }
 
-    /// Checks a right that the guard could not check, because the target is named in the request body.
+    /// Checks a permission that the route's access check could not, because the key, zone or cluster in question is
+    /// named in the request body.
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> Result<(), ApiError> {
         Ok(self.identity.may(scope, verb, target)?)
     }

@@ -157,7 +157,8 @@ pub(crate) async fn put(
 ) -> Result<Document<Written>, ApiError> {
     client.may(Scope::Keys, Verb::Write, Target::One(&key))?;
     let body = json::read_exactly(request, state.limits.max_value_bytes).await?;
-    // A slice of the body would keep the connection's whole read buffer alive.
+    // Copy the value out of the request body. Storing a slice of the body would keep the connection's whole read buffer
+    // in memory.
     let step = KeyOperation::Put(key.clone(), Bytes::copy_from_slice(&body), lease);
     let revision = change(&state, &key, conditions, step).await?;
     Ok(Document(Written { revision }, revision))

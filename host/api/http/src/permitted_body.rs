@@ -46,9 +46,9 @@ pub(crate) fn counted_length(response: &Response) -> Option<usize> {
     (length > UNCOUNTED).then_some(length)
 }
 
-/// Counts a large response against the memory budget until its last byte is sent. If the budget is full, a response to
-/// a write, or one for which the handler had reserved memory, waits for room. Any other response is replaced by an
-/// error.
+/// Counts a large response against the memory budget until its last byte is sent. If the budget is full, the response
+/// waits for room in two cases: it answers a write, or its handler had reserved memory for it. Any other response is
+/// replaced by an error.
 pub(crate) async fn count(
     response: Response,
     length: usize,

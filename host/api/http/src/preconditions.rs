@@ -85,7 +85,8 @@ impl Tags {
 }
 
 impl Preconditions {
-    /// Evaluates the preconditions even if the document does not exist, for requests that do not fail with 404 then.
+    /// Makes the request's `If-Match` and `If-None-Match` preconditions apply even if the document does not exist. Use
+    /// it for requests where a missing document is not a 404 error.
     pub(crate) fn even_if_absent(mut self) -> Self {
         self.needs_document = false;
         self

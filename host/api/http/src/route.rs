@@ -32,7 +32,7 @@ pub(crate) struct Route {
     pub(crate) download: Option<Download>,
 }
 
-/// A read that the audit records.
+/// A kind of bulk read that is recorded in the audit log, although it changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Download {
     /// A download of everything in the store.
@@ -56,12 +56,14 @@ pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
 }
 
 impl Route {
-    /// Marks the method that was added last as a read, for example a `POST` that changes nothing.
+    /// Marks the HTTP method that was most recently added to this route as a read operation, for example a `POST` that
+    /// changes nothing.
     pub(crate) fn that_reads(self) -> Self {
         self.with_last(|last| last.verb = Verb::Read)
     }
 
-    /// Marks the method that was added last as a write, for example a `GET` that changes something.
+    /// Marks the HTTP method that was most recently added to this route as a write operation, for example a `GET` that
+    /// changes something.
     pub(crate) fn that_writes(self) -> Self {
         self.with_last(|last| last.verb = Verb::Write)
     }

@@ -1,9 +1,9 @@
 //! The table of routes: each route's path, scope and handlers, and the OpenAPI details that the handlers' types do not
 //! show.
 //!
-//! Only the KV routes need to be optimized for speed, as this crate is. The functions that list all other routes are
-//! `#[inline]`, which moves the compilation of their handlers into the binary's crate, where they are optimized for
-//! size.
+//! This crate is compiled with optimization for speed, but only the KV routes need that. The functions that list all
+//! other routes are `#[inline]`, which moves the compilation of their handlers into the binary's crate, where they are
+//! optimized for size.
 
 mod clusters;
 mod dns;

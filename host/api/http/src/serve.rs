@@ -117,7 +117,8 @@ pub fn serve(
     connections: fn() -> usize,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    // Boxing the future makes the server compile in this crate, which is optimized for speed.
+    // Return a boxed future so that the server's code is compiled as part of this crate, which is optimized for speed,
+    // and not as part of the calling crate.
     Box::pin(accept(listener, gate, security, connections, shutdown))
 }
 
@@ -152,8 +153,8 @@ async fn accept(
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not accept a connection");
-                    // The process is probably out of file descriptors. Evict an idle connection, because the caller may
-                    // be a member.
+                    // The process is probably out of file descriptors. Close an idle connection to free one, because
+                    // the connection that could not be accepted may come from another member of the Raft group.
                     if slots.evict().await.is_none() {
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }

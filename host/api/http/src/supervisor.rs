@@ -77,8 +77,8 @@ impl Supervisor {
         .await
     }
 
-    /// Has the leader confirm that the client's token and role are still valid, by committing an empty transaction that
-    /// is conditional on both.
+    /// Has the leader confirm that the client's token and role are still valid. This commits an empty transaction whose
+    /// conditions check the token and the role.
     pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), ApiError> {
         let Some(member) = &self.confirms else {
             return Ok(());

@@ -115,8 +115,9 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    // Read the status monitor before the timeline. A period in which no leader recorded events is reported by the
-    // monitor until it is stored in the timeline, so in this order at least one of them shows it.
+    // Read the status monitor before the timeline. A period without a leader, in which no events were recorded, is
+    // reported by the monitor only until it is stored in the timeline. Reading in this order ensures that at least one
+    // of the two shows that period.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     let page = computed(move || {

@@ -111,7 +111,8 @@ pub struct Slot {
 
 #[derive(Clone, Copy)]
 enum Usage {
-    /// Idle, with its key in `Table::idle`. If the key is no longer there, the connection was evicted.
+    /// The connection is idle. The value is its key in `Table::idle`; if that table no longer has the key, the
+    /// connection was evicted.
     Idle(u64),
     /// Busy with this number of requests.
     Busy(usize),
@@ -131,8 +132,8 @@ impl Slot {
         }
     }
 
-    /// Marks the connection as busy for a client's request. Returns `None` if it was evicted, or if only reserved slots
-    /// are left.
+    /// Marks the connection as busy with a client's request. Returns `None` if the connection was closed to make room
+    /// for another, or if the only free connection slots are those reserved for members and health probes.
     pub fn for_client(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|table| table.busy < table.limit - table.limit.div_ceil(SPARE))
     }
@@ -175,7 +176,8 @@ impl Drop for Slot {
 pub struct Busy(Arc<Slot>);
 
 impl Busy {
-    /// Whether the request may become a long-lived stream. Streams must leave some slots free for short requests.
+    /// Whether the request may become a long-lived stream. Streams must leave part of the listener's connection limit
+    /// free for short requests.
     pub fn may_stream(&self) -> bool {
         let table = self.0.slots.table.lock();
         let is_shared = matches!(*self.0.usage.lock(), Usage::Busy(2..));

@@ -24,11 +24,11 @@ use crate::replica_set::ReplicaSet;
 use crate::server::SentinelServer;
 use crate::undisputed;
 
-/// How many linearizable reads are attempted per quorum timeout to confirm that this member is current. With several,
-/// one election does not make the Sentinel port stop answering.
+/// How many times per quorum timeout this member tries a linearizable read, to confirm that its data is up to date. It
+/// tries several times so that a single leader election does not make the Sentinel port stop answering.
 const CONFIRMATIONS: u32 = 10;
-/// The longest interval between two quorum confirmations, and the interval at which other members are asked for their
-/// Sentinel addresses.
+/// The longest interval between two checks with the quorum that this member's copy of the store is current. Also the
+/// interval at which other members are asked for their Sentinel addresses.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often the latest states of the database nodes are fetched from the leader.
@@ -101,8 +101,9 @@ impl Follower {
                 _ = sentinels.changed() => {}
             }
             let expires = *expiry.borrow_and_update();
-            // Refresh only while the quorum confirms that this member's copy of the store is current. A member that
-            // catches up replays old failovers, and subscribers must see only the result.
+            // Refresh the list of masters only while a quorum confirms that this member's copy of the store is current.
+            // A member that is catching up replays old failovers, and Sentinel subscribers must see only the final
+            // state, not each of those failovers.
             if Instant::now() < expires {
                 let sentinels = sentinels.borrow_and_update().clone();
                 let is_news = reports.has_changed().unwrap_or(false);

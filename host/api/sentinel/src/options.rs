@@ -26,8 +26,8 @@ pub struct SentinelOptions {
     pub public_sets: Vec<Pattern>,
     /// How long this member still reports its stored masters after its last contact with the quorum.
     pub quorum_timeout_ms: u64,
-    /// Whether this member reports no master once `quorum_timeout_ms` has passed. Otherwise it still reports a master
-    /// that all of its replicas follow.
+    /// Whether this member stops naming masters to Sentinel clients once it has had no contact with the Raft quorum for
+    /// `quorum_timeout_ms`. If false, it still names a master as long as all of that master's replicas follow it.
     pub require_quorum: bool,
     /// The maximum number of open connections.
     pub max_connections: usize,

@@ -17,7 +17,7 @@ pub struct Request<'a> {
     pub length: usize,
 }
 
-/// Input after which the connection is closed.
+/// Invalid input from a client, which makes the server close the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// The command is longer than [`MAX_BYTES`].

@@ -14,8 +14,8 @@ use crate::server::SentinelServer;
 
 /// How often the nodes are checked while the quorum is missing.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a master counts as confirmed by its database nodes, measured from when they were asked. The check itself
-/// can take one second of this time if a node hangs.
+/// Without a Raft quorum, the database nodes are asked who their master is. This is how long their answer stays valid,
+/// measured from when they were asked. Asking can itself take one second of this time if a node hangs.
 const VALID: Duration = Duration::from_secs(3);
 /// How many replica sets are checked concurrently.
 const AT_ONCE: usize = 256;

@@ -23,7 +23,7 @@ pub fn diff(zone: &ZoneName, id: u64, window: DiffWindow) -> Call<ChangeDiff> {
     Call::new(Method::GET, with_query(&path, &window))
 }
 
-/// Asks what a revert would change.
+/// Builds the API call that shows what reverting a zone to an earlier state would change.
 pub fn preview(zone: &ZoneName, query: &RevertQuery) -> Call<RevertPreview> {
     let path = zone_path(zone) + "/revert";
     Call::new(Method::GET, with_query(&path, query))

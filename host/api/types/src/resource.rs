@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::Call;
 
-/// A kind of named document.
+/// A kind of resource in the REST API, such as sites. Each resource is a document that is identified by its name.
 pub trait Resource: 'static {
     /// The word for one such resource in messages and in the API's description, such as `site`.
     const NOUN: &str;

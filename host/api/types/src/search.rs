@@ -12,7 +12,7 @@ use crate::resource::with_query;
 pub const PATH: &str = "/api/v1/search";
 /// The maximum length of a search text in characters, which is that of the longest domain name.
 pub const LONGEST_TEXT: usize = 253;
-/// The maximum number of hits of each kind.
+/// The maximum number of results that a search may return for each kind of object.
 pub const MOST_HITS: usize = 100;
 
 /// The query of a search.

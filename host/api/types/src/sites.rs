@@ -94,7 +94,7 @@ pub fn get(site: &str) -> Call<SiteView> {
     Call::new(Method::GET, path(site))
 }
 
-/// Forecasts the loss of one site.
+/// Builds the API call that predicts what would happen if this site were lost.
 pub fn check(site: &str, asks_providers: bool) -> Call<Forecast> {
     Call::new(Method::GET, format!("{}/check?providers={asks_providers}", path(site)))
 }

@@ -79,7 +79,7 @@ async fn over_udp(
     Ok(None)
 }
 
-/// Receives the response to this query, and ignores anything else.
+/// Waits for the DNS response to `query` on this socket, and ignores any other datagram.
 async fn receive(socket: &UdpSocket, query: &DnsMessage) -> io::Result<DnsMessage> {
     let mut buffer = [0; DATAGRAM_BYTES as usize];
     loop {

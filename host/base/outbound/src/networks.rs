@@ -20,7 +20,8 @@ pub struct PrivateNetworks {
     group: GroupNetworks,
 }
 
-/// The networks that administrators have allowed for the whole group. Clones share them.
+/// The private IP networks that administrators have allowed all members of the Raft group to connect to. Clones share
+/// the same list.
 #[derive(Debug, Clone, Default)]
 pub struct GroupNetworks(Arc<RwLock<Vec<IpNet>>>);
 

@@ -17,7 +17,8 @@ use url::{Host, Url};
 use crate::{PrivateNetworks, not_allowed};
 
 const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
-/// The timeout of the DNS lookup that is made only to warn about a host that may not be dialled.
+/// The timeout of a DNS lookup whose only purpose is to warn that a host resolves to an address that Portolan is not
+/// allowed to connect to.
 const QUICK_LOOKUP: Duration = Duration::from_secs(1);
 
 /// Which addresses a client may dial.

@@ -1,5 +1,5 @@
-//! Keeps a provider account's requests within the vendor's published quotas, with a reserve for failovers. The host
-//! enforces this, so that no plugin has to and none can exceed the quotas.
+//! Keeps the requests of a DNS provider account within the vendor's published API quotas, with a reserve for failovers.
+//! The daemon enforces this, so plugins need no rate limiting of their own and cannot exceed the quotas.
 //!
 //! Quotas are enforced at two levels. Each HTTP request waits until the quota has room for it ([`QuotaAccount::take`]).
 //! In addition, a provider call that is not a failover begins only once there is room for all its requests

@@ -27,8 +27,9 @@ const RESERVE: u32 = 20;
 /// call needs. Failovers are exempt. The margin is larger than the part reserved for failovers (`RESERVE`), so that a
 /// call seldom has to pause halfway.
 const HEADROOM: u32 = 30;
-/// A call to a DNS provider waits for free API quota before it starts. However large the call is, it needs at most this
-/// percentage of the quota to be free. Periodic zone reads alone never use enough to keep a call waiting.
+/// A call to a DNS provider waits until enough of the API quota is free before it starts. This is the highest
+/// percentage of the quota that it waits for, however large the call is. Periodic zone reads alone always leave at
+/// least that much free.
 const MOST_HEADROOM: u32 = 50;
 
 pub(crate) struct Limit {

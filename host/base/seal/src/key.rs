@@ -37,7 +37,8 @@ const NAMING: &[u8] = b"portolan key ids, version 1";
 #[derive(Clone)]
 pub struct ClusterKey(Arc<RwLock<KeyRing>>);
 
-/// The error for a sealed value that cannot be decrypted, because of a wrong key, a wrong context or modified bytes.
+/// The error for an encrypted value that cannot be decrypted: the key is wrong, the context (associated data) is wrong,
+/// or the bytes were modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a sealed secret does not open with this member's cluster.key: it was sealed with another key, or \

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// How many recently written keys keep their trace context. Workers pick theirs up within milliseconds.
+/// How many recently written keys keep the trace context of their write. The background task that reacts to a write
+/// fetches that context within milliseconds.
 const MAX_KEYS: usize = 256;
 
 static WRITTEN: Mutex<VecDeque<(Arc<str>, Cause)>> = Mutex::new(VecDeque::new());
@@ -20,7 +21,8 @@ static WRITTEN: Mutex<VecDeque<(Arc<str>, Cause)>> = Mutex::new(VecDeque::new())
 pub struct Cause(SpanContext);
 
 impl Cause {
-    /// Remembers that this span is about to write these keys.
+    /// Remembers that the tracing span `span` is about to write these store keys, so that the work which the change
+    /// triggers can be traced back to it.
     pub fn remember<'a>(span: &Span, keys: impl Iterator<Item = &'a Arc<str>>) {
         if span.is_disabled() {
             return;

@@ -101,8 +101,8 @@ fn part(given: &Argument) -> Option<String> {
     }
 }
 
-/// Marks a text as untranslated if it is prose. A list of names or numbers, in which no item has two words, is left
-/// unmarked.
+/// Marks a text as untranslated English if it is prose. A comma-separated list whose items have at most one word each,
+/// such as a list of names or numbers, is left unmarked.
 fn verbatim(text: &str) -> String {
     let is_word = |token: &&str| {
         let letters = token.trim_matches(|it: char| it.is_ascii_punctuation());

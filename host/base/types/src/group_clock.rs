@@ -47,7 +47,8 @@ pub fn system_lead_ms() -> i64 {
     leads[1]
 }
 
-/// Moves the group's clock forward or back.
+/// Shifts this member's copy of the group's clock (the time that the members agree on) by `by_ms` milliseconds. A
+/// negative value moves it back.
 pub fn shift(by_ms: i64) {
     if let Some((_, at_us)) = ORIGIN.get() {
         at_us.fetch_add(by_ms.saturating_mul(1_000), Ordering::Relaxed);

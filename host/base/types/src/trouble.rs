@@ -127,12 +127,12 @@ kinds! {
     PolicyFailed = "policy-failed",
     /// A site's address cannot be confirmed.
     AddressUnconfirmed = "address-unconfirmed",
-    /// The embedded DNS server answers for a zone that no provider has any more.
+    /// The embedded DNS server still answers for a zone that is no longer assigned to any configured DNS provider.
     ZoneAbandoned = "zone-abandoned",
     /// A member's file that maps networks to ISP lines is missing, empty or invalid.
     LinesFile = "lines-file",
-    /// A source of data that maps networks to ISP lines cannot be downloaded, or its download waits for an operator's
-    /// review.
+    /// A source of data that maps networks to ISP lines cannot be downloaded, or the downloaded data looks suspicious
+    /// and waits for an operator's review.
     LineData = "line-data",
     /// Validating resolvers reject answers of a signed zone.
     DnssecBroken = "dnssec-broken",

@@ -131,7 +131,7 @@ impl Trial {
     }
 
     /// Asks the plugin whether its resource is ready for the move that `scenario` describes. Returns false if the call
-    /// fails, or if `is_in_the_way` is true for the result of any of the plugin's checks.
+    /// fails, or if the predicate `is_in_the_way` classifies any of the plugin's check results as an obstacle.
     async fn approves(&self, scenario: Scenario, is_in_the_way: fn(Proof) -> bool) -> bool {
         let assessment = self.resource.readiness(scenario).await;
         assessment.is_ok_and(|it| !it.findings.iter().any(|it| is_in_the_way(it.state)))

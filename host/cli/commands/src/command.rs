@@ -145,7 +145,7 @@ impl ClientCommand {
 pub enum KeyCommand {
     /// Replace the cluster key while the group runs, and seal all secrets again
     Rotate(Rotate),
-    /// Show which key seals how many secrets, and the progress of a rotation
+    /// Show how many secrets each cluster key encrypts, and the progress of a key rotation
     Status(KeyState),
 }
 
@@ -159,7 +159,7 @@ impl KeyCommand {
     }
 }
 
-/// The commands for plugins that ask a server.
+/// The plugin subcommands that send a request to a running server.
 #[derive(Debug, Subcommand)]
 pub enum PluginCommand {
     /// Show all plugins, and new versions that wait to be accepted

@@ -92,7 +92,8 @@ fn guess(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.into())
 }
 
-/// Whether one of the schemas names the type of this value, or has such a value among its choices.
+/// Whether one of the JSON schemas allows this value's type, either in its `type` or by having a value of that type in
+/// its `enum` or `const`.
 fn allows(schemas: &[&Value], value: &Value) -> bool {
     schemas.iter().any(|schema| {
         let mut names = schema["type"].as_array().into_iter().flatten().chain([&schema["type"]]);

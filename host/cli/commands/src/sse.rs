@@ -56,7 +56,8 @@ impl Messages {
                 self.message.data.push_str(value);
                 self.has_data = true;
             }
-            // A comment, which keeps the connection alive, or an unknown field.
+            // Ignore the line: it is either a server-sent-events comment, which only keeps the connection alive, or an
+            // unknown field.
             _ => {}
         }
         None

@@ -30,8 +30,8 @@ pub(crate) fn parse(text: &str, file: usize) -> Result<Node, SyntaxError> {
 struct CountedLines<'a> {
     rest: std::slice::Iter<'a, u8>,
     current: usize,
-    /// The line of the last byte that was not white space. The parser reads one byte past a number, which may be a line
-    /// feed.
+    /// The line number of the last byte read that was not white space. White space is excluded because the parser reads
+    /// one byte past a number, and that byte may be a line feed.
     line: &'a Cell<usize>,
 }
 

@@ -65,8 +65,8 @@ struct Pass<'a> {
 impl<'a> Pass<'a> {
     fn value(&mut self, node: &'a Node, shape: &'a Shape) -> Value {
         match &node.content {
-            // Report an empty secret as an error instead of deleting it: its reference may just be commented out, and a
-            // deleted secret cannot be recovered.
+            // Report an empty secret field as an error instead of deleting the stored secret. The field's value may
+            // just be commented out in the file, and a deleted secret cannot be recovered.
             Content::Plain(word) if shape.is_secret && ["", "~"].contains(&word.as_str()) => {
                 self.secret(node, shape)
             }

@@ -33,7 +33,8 @@ const FIRST: [&str; 16] = [
 /// The maximum length, in bytes, at which a map or a list of scalars is written on one line.
 const SHORT: usize = 100;
 
-/// The text of a state that the API has exported. Its secrets become references to variables.
+/// Formats the desired state that the API has exported as the text of a state file. Each secret is written as a
+/// reference to a variable.
 ///
 /// # Errors
 /// If the format is TOML and a plugin's settings have a value that TOML cannot represent.

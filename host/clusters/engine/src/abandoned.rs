@@ -16,9 +16,10 @@ use crate::standalone::Standalone;
 
 const CLIENT_NAME: &str = "portolan-release";
 
-/// Lets a server follow its master, take writes and send full copies again, and removes the identifying tag that
-/// Portolan keeps in its settings. A server without such changes is left alone. A Kvrocks replica that was kept from
-/// its master does not know that master, so the caller must pass `master`.
+/// Undoes Portolan's restrictions on a server: lets it follow its master, accept writes and send full copies again.
+/// Also removes the identifying tag that Portolan keeps in the server's settings. A server that has neither is left
+/// alone. A Kvrocks replica that Portolan has blocked from replicating no longer knows its master's address, so the
+/// caller must pass `master`.
 ///
 /// # Errors
 /// Any error of the server, and [`NodeError::Unsupported`] if `master` is needed and is `None`.

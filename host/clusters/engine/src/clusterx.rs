@@ -139,8 +139,9 @@ pub(crate) trait Clusterx: Engine {
         // clients.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
-        // A replica's unexpected writes may not be lost: the old master may already follow the new master, and may have
-        // passed its writes on. So compare the replica's log with the new master's before reporting a loss.
+        // Writes that a replica has beyond the last failover are not necessarily lost: they may be the new master's
+        // writes, relayed by the old master after it became a replica itself. So compare the replica's log with the new
+        // master's before reporting a loss.
         let is_relayed = async |from| {
             (before.role == Role::Slave || after.was_replica)
                 && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
@@ -196,8 +197,9 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            // Use the longer timeout for the log comparison if this master's lost writes are already recorded. The
-            // master accepts no writes by then, and no later comparison could correct the count.
+            // If Portolan has already recorded that this node may have lost writes, allow more time to compare its log
+            // with the current master's. The node accepts no writes by then, and no later comparison could correct the
+            // number of lost writes.
             let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
                 self.compare_with_master(node, &history.id, topology, from, within).await;
@@ -206,9 +208,9 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // The limit is the last sequence number that the node may share with its shard. If the node is still a master,
-        // cap it at the node's current sequence number: any write that it accepts after this probe exists only on this
-        // node, even if its sequence number is behind the shard's.
+        // `limit` is the last sequence number up to which the node's writes may match its shard's. If the node is still
+        // a master, cap `limit` at the node's current sequence number. Any write that the node accepts after this probe
+        // exists only there, even if the shard has already reached a higher sequence number.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }

@@ -1,7 +1,8 @@
 //! Finds out whether the disk of a replica has room.
 //!
-//! Redis and Valkey do not report their disk, so only a snapshot can tell. The trial is `SAVE` and not `BGSAVE`, because a
-//! replica whose background snapshot has failed aborts at its master's next write.
+//! Redis and Valkey do not report free disk space, so the only test is to have them write a snapshot. The test uses
+//! `SAVE` and not `BGSAVE`, because after a failed background snapshot a replica crashes when it receives the next
+//! write from its master.
 
 use crate::info::{field, number};
 use crate::link::{NodeConnections, command};

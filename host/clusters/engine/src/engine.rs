@@ -28,8 +28,8 @@ pub trait Engine: Send + Sync {
     /// Reads the current state of a node.
     async fn probe(&self, node: &NodeAccess) -> Result<Probe, NodeError>;
 
-    /// The process identifier of a server that is loading its data, if the server can show while loading that it is the
-    /// node `id`.
+    /// Identifies a server that is still loading its data. Returns its process identifier if the server can already
+    /// show that it is the node `id`.
     async fn identify_loading(
         &self,
         _: &NodeAccess,
@@ -83,7 +83,8 @@ pub trait Engine: Send + Sync {
 
     /// Reads the values that the operator gave the named settings at a node. Settings that the node does not show, and
     /// values that Portolan wrote, are left out. `may_be_replaced` means that Portolan may have overwritten the
-    /// `min-replicas-*` settings: they are then left out too if the lag is the value that Portolan sets.
+    /// `min-replicas-*` settings: they are then left out too if `min-replicas-max-lag` has the value that Portolan
+    /// sets.
     async fn original_settings(
         &self,
         _: &NodeAccess,

@@ -41,9 +41,9 @@ impl Forks {
         }
     }
 
-    /// The sequence number at the first change of master after topology version `version`. A node that last knew that
-    /// version has diverged from the shard if its sequence number is higher. `None` if the master has not changed
-    /// since. 0 for a node that was never in the shard (version 0).
+    /// The sequence number at the first change of master after topology version `version`. A node whose latest topology
+    /// has that version has diverged from the shard if its own sequence number is higher than this. `None` if the
+    /// master has not changed since. 0 for a node that was never in the shard (version 0).
     pub fn shared_since(&self, version: u64) -> Option<u64> {
         if version == 0 {
             return Some(0);
@@ -99,8 +99,8 @@ mod tests {
         assert_eq!(forks.shared_since(7), Some(250));
         assert_eq!(forks.shared_since(4), Some(100), "not the last one's 250");
         assert_eq!(forks.shared_since(0), Some(0));
-        // At topology version 9, a lagging replica becomes the master with only 60 writes. That lowers the limit for
-        // all nodes with an older version to 60.
+        // At topology version 9, a lagging replica with only 60 writes becomes the master. So every node with an older
+        // topology version now shares at most 60 writes with the master.
         forks.add(9, 60);
         assert_eq!(forks.shared_since(8), Some(60));
         assert_eq!(forks.shared_since(4), Some(60));

@@ -84,9 +84,9 @@ struct CachedConnection {
 
 impl CachedConnection {
     /// Whether a request has gone unanswered for longer than `patience`, so that the connection should be replaced.
-    /// After a period of packet loss, TCP waits about as long again before it retransmits, and over TLS, Kvrocks never
-    /// answers after `CLIENT KILL`. The connection's own timeout does not catch this, because probes give up before it
-    /// expires.
+    /// This happens in two cases. After a period of packet loss, TCP waits about as long as that period before it
+    /// retransmits. And over TLS, Kvrocks never answers after `CLIENT KILL`. The connection's own timeout catches
+    /// neither case, because probes give up before it expires.
     fn is_mute(&self, patience: Duration) -> bool {
         let since = *self.unanswered_since.lock();
         since.is_some_and(|it| it.elapsed() > patience)
@@ -314,9 +314,9 @@ impl NodeConnections {
     }
 
     fn known(&self, node: &NodeAccess) -> Option<Arc<CachedConnection>> {
-        // Do not reuse a connection that has left a request unanswered for too long. The threshold uses half of the
-        // node's timeout (`patience`): a probe gives up just before the full timeout, and the next probe must not wait
-        // on the same dead connection.
+        // Do not reuse a connection that has left a request unanswered for too long. The threshold uses only half of
+        // the node's timeout (`patience`), because a probe gives up just before the full timeout. With the full timeout
+        // as threshold, the next probe would wait on the same dead connection.
         let mute_after = self.answer_timeout.max(node.patience / 2);
         let links = self.links.lock();
         links

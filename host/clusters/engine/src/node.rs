@@ -51,7 +51,8 @@ impl NodeAccess {
         }
     }
 
-    /// Access to another node of the same cluster: all nodes of a cluster share their users.
+    /// Returns the same connection settings for another node of the cluster. That works because all nodes of a cluster
+    /// have the same database users.
     pub(crate) fn to(&self, addr: &NodeAddr) -> Self {
         Self { addr: addr.clone(), process: None, ..self.clone() }
     }
@@ -339,9 +340,10 @@ impl Lineage {
     /// Compares the size of the append-only file after a restart with its size in `earlier`, from before the restart.
     /// Returns the growth in bytes, which is negative if the file has shrunk.
     pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
-        // Make the two file sizes comparable. `log_bytes` leaves out the append-only file's base (initial snapshot) if
-        // the base is small enough to hold no keys. Before a restart, a server also counts writes made during a rewrite
-        // as base, so the base may have looked larger and been included. In that case, include it in the new size too.
+        // Make the append-only file's earlier and current sizes comparable. `log_bytes` excludes the file's base (its
+        // initial snapshot) only if the base is too small to hold any keys. Until it restarts, a server counts writes
+        // made during a rewrite as part of the base, so the earlier size may include a base that the current size
+        // excludes. In that case, add the base to the current size too.
         let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
         let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
         (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))
@@ -360,7 +362,8 @@ impl Lineage {
         std::iter::once(&self.id).chain(self.parent.iter().map(|(id, _)| id))
     }
 
-    /// The sequence number up to which this history contains `earlier`; 0 if it does not continue `earlier`.
+    /// If this replication history has branched off the history `earlier`, the sequence number up to which the two are
+    /// the same. Otherwise 0.
     pub fn continues_up_to(&self, earlier: &Self) -> u64 {
         self.fork_from(earlier).unwrap_or(0)
     }

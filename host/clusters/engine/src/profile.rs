@@ -28,11 +28,11 @@ pub struct Profile {
     /// The name of the server with its major and minor version.
     version: String,
     settings: Option<BTreeMap<String, String>>,
-    /// The rules of each user, or the token of each namespace of Kvrocks.
+    /// The ACL rules of each user or, for Kvrocks, the token of each namespace.
     users: Option<BTreeMap<String, String>>,
     /// The version of each loaded module, by module name.
     modules: Option<BTreeMap<String, String>>,
-    /// The commands that clients can call by their usual names, separated by spaces.
+    /// The commands that the server offers under their usual names (not renamed or disabled), separated by spaces.
     commands: Option<Arc<str>>,
     room: Room,
     is_paused: bool,

@@ -177,7 +177,8 @@ pub(crate) async fn admits_replica(
     }
 }
 
-/// Whether the target would accept the commands of an atomic migration. The source sends them as its replication user.
+/// Whether the target node would accept the commands of an atomic slot migration. The source node logs in with its
+/// replication user (`masteruser`) to send them, so that user's permissions are checked.
 pub(crate) async fn may_import(
     links: &NodeConnections,
     transfer: &Transfer,

@@ -16,7 +16,8 @@ use crate::node::{NodeAccess, NodeError};
 /// databases are sampled.
 const KEYS: usize = 200;
 const DATABASES: usize = 16;
-/// The percentage of sampled keys that must be equal. The rest may have been written since the two servers diverged.
+/// The percentage of sampled keys that must be equal on two servers for them to count as having the same data. The
+/// other keys may have been written since the two servers diverged.
 const EQUAL_PERCENT: usize = 90;
 /// When the string values of sampled keys are compared between two servers, only the bytes up to this index count.
 const LAST_BYTE: &str = "255";

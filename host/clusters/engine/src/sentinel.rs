@@ -36,7 +36,7 @@ pub struct WatchedMaster {
     pub scripts: Vec<&'static str>,
 }
 
-/// Asks a Sentinel for the nodes and settings that it has under a master name.
+/// Asks a Sentinel for the nodes and settings of the replica set that it monitors under the master name `name`.
 pub async fn watched_by_sentinel(
     sentinel: &NodeAccess,
     name: &str,
@@ -110,8 +110,8 @@ impl Hello {
     }
 }
 
-/// Collects the announcements that Sentinels publish at a node within a few seconds. The subscription is by pattern, so
-/// that it is not counted as a Sentinel's.
+/// Listens at a node for a few seconds, and collects the hello messages that Sentinels publish there. It subscribes by
+/// pattern, so that it is not mistaken for a Sentinel when the channel's subscribers are counted.
 pub async fn listen_to_sentinels(node: &NodeAccess) -> Result<Vec<Hello>, NodeError> {
     let subscribed = timeout(LISTEN, subscribe(node, HELLO_CHANNEL))
         .await

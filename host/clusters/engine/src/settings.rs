@@ -1,8 +1,8 @@
 //! The settings of a node that Portolan replaces for as long as it manages the node.
 //!
-//! The settings that keep a replica from its master, or fence a master, are not handled here. The operator's value is
-//! encoded in the value that replaces it, so these changes need no write to the Raft store, and any member can undo
-//! them.
+//! This module does not handle the settings that stop a replica's replication or block a master's writes. For those,
+//! Portolan encodes the operator's original value inside the new value, so changing them needs no write to the Raft
+//! store, and any member can undo the change.
 
 use std::collections::BTreeMap;
 

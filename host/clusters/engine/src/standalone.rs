@@ -69,8 +69,8 @@ impl Standalone {
         }
     }
 
-    /// Prepares the check whether a Kvrocks node that is about to become a replica has writes that its master lacks.
-    /// Returns a copy of the topology without the replication histories of the other nodes.
+    /// Returns a copy of the topology that keeps no replication history but this node's. The copy is used to check
+    /// whether a Kvrocks node that is about to become a replica has writes that its master lacks.
     async fn with_history(
         &self,
         node: &NodeAccess,
@@ -110,7 +110,8 @@ impl Clusterx for Standalone {
 
     async fn taken_outside(&self, node: &NodeAccess, probe: &Probe) -> u64 {
         match (probe.cluster_state, probe.role) {
-            // If the node does not report its write count, it is judged by its sequence number alone.
+            // If the node does not report how many writes it has accepted, assume 0. Only its sequence number can then
+            // show that it has accepted any.
             (ClusterState::Outside, Role::Master) => self.kvrocks_writes(node).await.unwrap_or(0),
             _ => 0,
         }
@@ -308,8 +309,8 @@ impl EngineCommands for Standalone {
             redis.hold(node).await?;
         }
         match (self, self.change(node, NodeOperation::Hold).await) {
-            // A failure does not matter for Redis: the invalid `masterauth` alone keeps it from reconnecting to its
-            // master.
+            // Ignore a failure to disconnect a Redis replica: the invalid `masterauth` that Portolan has set is enough
+            // to keep it from reconnecting to its master.
             (Self::Redis(_), _) | (_, Ok(_)) => Ok(()),
             (_, Err(error)) => Err(error),
         }

@@ -1,9 +1,9 @@
-//! An idle connection to a master. It shows at once when the master's process has ended, and it carries the *early
-//! fence*, which is sent while the master is stalled.
+//! An idle connection that is kept open to a master. It shows at once when the master's process has ended. It also
+//! carries the *early fence*: a command that blocks writes, sent while the master is stalled.
 //!
-//! A master that was replaced during a stall wakes up with its clients' writes in its sockets. Portolan's fence can
-//! only precede those writes if it is waiting in a socket too. A new connection would not do: the server reads it only
-//! after it has answered the others, and Portolan could not tell which server has accepted it.
+//! A master that was replaced during a stall wakes up with its clients' writes waiting in its sockets. The command that
+//! blocks writes can run before them only if it is waiting in a socket too. A new connection would not do: the server
+//! reads it only after it has answered the existing ones, and Portolan could not tell which server has accepted it.
 
 use std::time::Duration;
 
@@ -61,8 +61,9 @@ impl StandingConnection {
     }
 
     /// Stops the stalled old master `id` from accepting writes. `topology` is the new topology, in which that node is a
-    /// replica. Kvrocks in cluster mode is sent a topology with the number `version`, at which the node was still the
-    /// master. The commands are sent at once, and this returns when the server has executed them, however late that is.
+    /// replica. `version` is a topology version at which the node was still the master; Kvrocks in cluster mode is sent
+    /// a topology with that version number. The commands are sent at once, and this returns when the server has
+    /// executed them, however late that is.
     pub async fn fence(
         &self,
         id: &NodeId,

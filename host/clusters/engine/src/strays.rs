@@ -27,9 +27,10 @@ impl ReplicaHistory {
         }
     }
 
-    /// Whether a node's log must be compared with its new master's, because sequence numbers alone may mislead. A
-    /// former master may have lost writes and accepted others under the same numbers. A replica may be ahead only
-    /// because its old master already follows the new master and passes the writes on.
+    /// Whether a node's log must be compared with its new master's, because sequence numbers alone may mislead in two
+    /// cases. A former master may have lost writes and then accepted different ones under the same numbers. And a
+    /// replica's higher number may be harmless, if its old master already follows the new master and relays the new
+    /// master's writes.
     pub(crate) fn is_in_doubt(&self, probe: &Probe, limit: u64) -> bool {
         let may_mislead = probe.role == Role::Master || !self.is_recorded && probe.sequence > limit;
         may_mislead && limit > 0 && probe.sequence > 0 && self.shared_up_to.is_none()

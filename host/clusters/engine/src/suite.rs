@@ -59,7 +59,8 @@ pub trait Stage {
     /// Writes at exactly this node; an error if it does not accept the write.
     async fn write(&self, node: &NodeAccess, key: &str, value: &str) -> Result<(), String>;
 
-    /// Reads at exactly this node; an error if it does not serve the key.
+    /// Reads a key from this node, without following a redirect to another node. Fails if the node does not serve the
+    /// key.
     async fn read(&self, node: &NodeAccess, key: &str) -> Result<Option<String>, String>;
 
     /// Stops a node as a power failure would, but acknowledged writes are kept.

@@ -277,7 +277,7 @@ pub(crate) fn explain(error: &rustls::Error) -> Message {
     }
 }
 
-/// PEM without what editors and YAML add: byte order marks, and indentation.
+/// Cleans up PEM text by removing the byte order marks and indentation that editors and YAML add.
 fn tidy(field: &'static str, text: &str) -> Result<Zeroizing<String>, InvalidTls> {
     if text.len() > MAX_PEM {
         return Err(invalid(

@@ -32,15 +32,17 @@ pub enum Pushed {
     MasterIsBack,
 }
 
-/// Writes that only one node has. Once that node follows its master, they can no longer be detected.
+/// Writes that one node has and its master lacks. They must be counted before the node starts to replicate from that
+/// master, because they cannot be detected afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StrayWrites {
     /// An upper bound on the number of writes that only this node has.
     pub writes: u64,
     /// The node's sequence number at the time when the writes that its shard lacks were counted.
     pub sequence: u64,
-    /// Whether these writes were found only after the node had applied the new topology. If false, the topology was
-    /// held back, and is sent once the loss of the writes is recorded ([`ReplicaHistory::is_recorded`]).
+    /// Whether the node's writes that its shard lacks were found only after the node had applied the new topology. If
+    /// false, the topology was not sent yet, and is sent once the loss of these writes is recorded
+    /// ([`ReplicaHistory::is_recorded`]).
     pub has_topology: bool,
 }
 
@@ -88,8 +90,8 @@ pub struct Topology {
     /// The slots that are being migrated. Where the nodes manage slot ownership themselves, the topology does not
     /// determine who owns these slots.
     pub migrating: SlotSet,
-    /// The slot ranges that may be half moved, each with the master of its target shard. Stopped migrations are
-    /// included.
+    /// The slot ranges whose migration may have moved only some of their keys, each with the master of its target
+    /// shard. Stopped migrations are included.
     pub imports: Vec<(SlotRange, NodeId)>,
     /// The slots whose last migration has moved all of their keys.
     pub migrated: SlotSet,

@@ -6,7 +6,7 @@ use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotRange;
 
-/// The name of these connections in `CLIENT LIST`.
+/// The client name under which the connections that test writes appear in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-write-test";
 
 /// Sends a write that changes nothing: it targets a key of `slots` that does not exist, and does not create it. Skipped

@@ -18,8 +18,8 @@ use crate::survey::{Survey, failure};
 /// What an evacuation has changed about a node, so that the site's return can undo it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuationMark {
-    /// The evacuated site. The node's evacuation is undone together with this site's, even if the node is assigned to
-    /// another site meanwhile.
+    /// The evacuated site. The node's evacuation is undone when this site returns to service, even if the node has been
+    /// assigned to another site meanwhile.
     pub site: String,
     /// Whether the node was its shard's master before the evacuation.
     pub was_master: bool,
@@ -41,7 +41,7 @@ pub enum Relocation<'a> {
 }
 
 impl Relocation<'_> {
-    /// Whether this evacuation of a site, or its undoing, may have anything to do in a cluster.
+    /// Whether this evacuation of a site, or the site's return to service, may affect any node of the cluster.
     pub fn concerns(self, cluster: &Cluster) -> bool {
         cluster.nodes().any(|(_, node)| match self {
             Self::Evacuate { site, .. } => node.is_at(site),

@@ -80,7 +80,8 @@ impl EventKind {
         )
     }
 
-    /// The nearest kind that members of the first release can read.
+    /// The closest equivalent of this event kind among those that Portolan's first release knows, for members that
+    /// still run that release.
     pub fn in_first_release(self) -> Self {
         match self {
             Self::WritesLost => Self::Conflict,
@@ -133,8 +134,8 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// Builds a second `writes-lost` event for a former master if the first one counted too few. `suggested` is the earlier
-/// estimate from sequence numbers, and `logged` is the count from comparing logs.
+/// Builds a second `writes-lost` event for a former master if the first event reported too few lost writes. `suggested`
+/// is the earlier estimate from sequence numbers, and `logged` is the count from comparing replication logs.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,

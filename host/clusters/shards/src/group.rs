@@ -20,8 +20,8 @@ use crate::names::ClusterRef;
 
 /// The topic under which members ask one another whether they reach a node.
 pub(crate) const REACH: &str = "shards/reach";
-/// Once a majority has voted, how long the count waits for each further vote, so that the event usually reports all
-/// votes.
+/// When the members vote on whether a node is reachable and a majority has answered, this is how long to wait for each
+/// further vote. The wait lets the resulting event usually report all votes.
 const STRAGGLERS: Duration = Duration::from_millis(50);
 
 /// What cluster management needs from the Raft group. All keys are in the store's `shards` space.
@@ -49,8 +49,8 @@ pub trait Group: Send + Sync {
         events: &[(EventKind, Message)],
     ) -> Result<Revision, DocumentError>;
 
-    /// Streams the events numbered above `after` of a cluster that existed at the revision `from`. The stream ends when
-    /// the cluster is deleted.
+    /// Streams a cluster's events whose numbers are above `after`. `from` is a store revision at which the cluster
+    /// existed. The stream ends when the cluster is deleted.
     fn follow(
         &self,
         cluster_ref: &ClusterRef,
@@ -101,7 +101,7 @@ pub(crate) struct ReachRequest {
     pub(crate) node: NodeId,
 }
 
-/// Whether a voter reaches the node; none if it does not know the node.
+/// A voter's answer to whether it can reach a database node. `reaches` is `None` if the voter does not know the node.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ReachReply {
     pub(crate) reaches: Option<bool>,
@@ -188,8 +188,8 @@ impl Group for Member {
     }
 }
 
-/// Adds the other voters' answers to `votes`. Once there is a majority, the count does not wait long for a voter that
-/// was lost together with the node.
+/// Adds the other voters' answers on whether a database node is down to `votes`. Once there is a majority, it waits
+/// only briefly for the remaining voters, because they may have been lost together with the node.
 async fn count_votes(
     mut votes: DownVotes,
     mut answers: FuturesUnordered<impl Future<Output = Option<bool>>>,

@@ -46,7 +46,7 @@ pub enum JobState {
 }
 
 impl JobState {
-    /// Whether the source may be working on the migration.
+    /// Whether the source master, which gives up the slots, may currently be working on the slot migration.
     pub fn is_under_way(self) -> bool {
         matches!(self, Self::Starting | Self::Running | Self::Pausing | Self::Cancelling)
     }
@@ -94,8 +94,8 @@ pub struct Job {
     /// The master that was last asked to send the migration's slots.
     #[serde(default)]
     pub source: Option<NodeId>,
-    /// Whether the source or the target already had a record of migrating these slots before the last attempt. If so,
-    /// such a record does not prove that this attempt succeeded.
+    /// Whether, before the last attempt began, the source or target node already remembered an earlier migration of
+    /// these slots. If so, a node's report of such a migration does not prove that this attempt succeeded.
     #[serde(default)]
     pub was_there: bool,
     /// Whether the migration starts even if no replica in the target shard is replicating from its master.
@@ -237,7 +237,7 @@ impl Migrations {
         self.jobs.iter_mut().find(|job| job.id == id)
     }
 
-    /// The job whose turn it is: the one that is running, otherwise the first that may begin.
+    /// The slot migration to work on now: the one that is running, or else the first queued one that may begin.
     pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.clone()
@@ -260,13 +260,13 @@ impl Migrations {
         due
     }
 
-    /// An unfinished job that involves these slots.
+    /// An unfinished migration whose slots overlap `slots`, if there is one.
     pub(crate) fn about(&self, slots: SlotRange) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.slots.overlaps(slots))
     }
 
-    /// An unfinished job with this shard as its target.
+    /// An unfinished slot migration that moves slots to this shard.
     pub(crate) fn towards(&self, shard: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.target == shard)

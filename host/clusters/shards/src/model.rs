@@ -86,14 +86,14 @@ pub struct Shortfall {
     pub of: NodeId,
     /// The old master's last known sequence number.
     pub had: u64,
-    /// The successor's sequence number when it was chosen.
+    /// The replication sequence number of the replica that replaces the old master, at the time it was chosen.
     pub got: u64,
 }
 
-/// A lossless failover from a master that still answers. Only the master gets a topology in which its successor owns
-/// the slots, so it stops accepting writes but keeps feeding its replicas. Whichever sees the successor catch up, the
-/// API request or the leader's control loop, completes the failover. If that takes too long, the leader gives the slots
-/// back.
+/// A lossless failover from a master that still answers. First, only the master is sent a topology in which its
+/// successor owns the slots, so it stops accepting writes but keeps feeding its replicas. Both the API request and the
+/// leader's control loop then wait for the successor to catch up, and the first to see that completes the failover. If
+/// catching up takes too long, the leader gives the slots back to the old master.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The replica that takes over.
@@ -225,7 +225,8 @@ pub struct Cluster {
     /// these sites to those at the cluster's home site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
-    /// Whether Sentinels with a quorum watch the nodes, as the leader last saw. Stored from feature level 4.
+    /// Whether enough Redis Sentinels to run a failover were monitoring the nodes when the leader last checked. Stored
+    /// only once all members support feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_left_to_sentinels: bool,
     /// The credentials for the Sentinel from which the cluster was imported, if it needs a password. Stored from
@@ -236,8 +237,8 @@ pub struct Cluster {
     /// Stored from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_watched: bool,
-    /// Whether the cluster was restored from a backup, and no operator has set it to managed or watched since. Stored
-    /// from feature level 4.
+    /// Whether the cluster was restored from a backup, and no operator has chosen since whether Portolan manages it or
+    /// only watches it. This field is stored only once the Raft group has reached feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
 }

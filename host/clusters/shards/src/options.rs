@@ -21,7 +21,7 @@ pub enum MaxLag {
     Auto,
     /// No limit: an old copy is better than none.
     Off,
-    /// At most this many writes of Kvrocks, or bytes of Redis and Valkey.
+    /// A replica may lag by at most this much: a number of writes for Kvrocks, or of bytes for Redis and Valkey.
     Most(u64),
 }
 

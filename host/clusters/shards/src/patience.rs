@@ -14,9 +14,9 @@ use crate::options::{ClusterSettings, ShardsOptions};
 /// probes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Patience {
-    /// How long a master whose machine accepts no connection may be silent before it is replaced.
+    /// If a master's machine accepts no connections, how long the master may fail to answer before it is replaced.
     pub(crate) silent: Duration,
-    /// How long a master that accepts connections but does not answer may be silent before it is replaced.
+    /// How long a master that accepts connections may go without answering before it is replaced.
     pub(crate) hung: Duration,
 }
 
@@ -24,9 +24,9 @@ impl Patience {
     pub(crate) const USUAL: Self =
         Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
-    /// The minimum times for which a master of this cluster must be silent before a failover. There is no minimum if an
-    /// operator has asked for other timing, by setting `failover_after` or faster probes. `options` must have the
-    /// `settings` applied.
+    /// The minimum times for which a master of this cluster must be unresponsive before a failover. There is no minimum
+    /// if an operator has asked for other timing, by setting `failover_after` or faster probes. `options` must already
+    /// include the cluster's overrides from `settings`.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
         let usual = ShardsOptions::default();
         let is_chosen = settings.failover_after.is_some()

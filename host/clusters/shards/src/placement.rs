@@ -44,7 +44,8 @@ impl Placement {
 pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     let count = (nodes.len() / per_shard).max(1);
     let given: HashMap<_, _> = nodes.iter().map(|node| node.addr.clone()).zip(0..).collect();
-    // Sort by site and host, then deal the nodes out in turn, so that neighbours go to different shards.
+    // Sort the nodes by site and host, then assign them to the shards round robin, so that nodes at the same site or on
+    // the same host go to different shards.
     nodes.sort_by_cached_key(|node| (node.placement.site.clone(), node.addr.host().to_owned()));
     let mut shards = vec![vec![]; count];
     for (at, node) in nodes.into_iter().enumerate() {

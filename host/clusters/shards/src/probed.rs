@@ -83,8 +83,9 @@ impl<'a> ProbedShard<'a> {
         replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
     }
 
-    /// Whether a replica is replicating from a foreign server, although it is configured with its master's address.
-    /// This happens when the host name has moved to a new IP address and the old connection stays open.
+    /// Whether a replica is replicating from a server other than its master, although it is configured with its
+    /// master's address. This happens when the master's host name has moved to a new IP address and the replica's old
+    /// connection stays open.
     pub(crate) fn copies_another(self, replica: &Probe) -> bool {
         let master = self.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
         let is_foreign = replica
@@ -133,14 +134,16 @@ impl Shard {
         has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
     }
 
-    /// Whether a node outside cluster mode already has its stored role and master, or is a new, empty replica.
+    /// Whether a node outside cluster mode needs no reconfiguration: it already has the role and the master that the
+    /// store records for it, or it is a new, empty replica.
     pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
         let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
         probe.role == node.role && !self.is_left_by(probe)
             || node.synced_at == 0 && is_empty && node.role == Role::Slave
     }
 
-    /// Whether a node outside cluster mode follows another server than this shard's master.
+    /// Whether the probed node replicates from a server other than this shard's master. Applies to nodes that are not
+    /// in cluster mode.
     pub fn is_left_by(&self, probe: &Probe) -> bool {
         probe
             .follows

@@ -16,7 +16,7 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// takes less.
 const REFUSES_MS: u64 = 5_000;
 /// How long a master that was never seen to accept writes may refuse them before that counts as a failure, in
-/// milliseconds. The nodes of a new cluster have to meet first.
+/// milliseconds. This allows for a new cluster, whose nodes refuse writes until they have discovered one another.
 const NEVER_TOOK_MS: u64 = 15_000;
 /// The most unread observations of failures that are kept for one cluster.
 const KEPT: usize = 16;
@@ -94,8 +94,8 @@ impl Lookout {
         let pairs = cluster.probed(seen).zip(&after.shards);
         let mut shards =
             Vec::from_iter(pairs.map(|(shard, after)| self.shard(shard, after, times)));
-        // Once one shard's write outage is confirmed, confirm those of the other shards too: without full slot
-        // coverage, all Redis and Valkey masters refuse writes.
+        // Once one shard is confirmed to refuse writes, treat the other shards' refusals as confirmed too: when some
+        // slots have no master, all Redis and Valkey masters refuse writes.
         if shards.iter().flat_map(|it| &it.stall).any(|it| it.is_confirmed) {
             let refusing = shards.iter_mut().filter(|it| it.failing.is_empty());
             refusing.flat_map(|it| &mut it.stall).for_each(|it| it.is_confirmed = true);
@@ -147,8 +147,9 @@ impl Lookout {
                 let last = self.processes.insert(id, (master.id.clone(), process.clone()));
                 let is_restarted =
                     last.is_some_and(|(node, last)| node == master.id && last != process);
-                // A write outage from a restart or a failed master may end before it is confirmed. Report it as
-                // confirmed for one more probe round, so that it is still counted.
+                // A shard's write outage, caused by a restart or a failed master, may be over before the probes have
+                // confirmed it. Keep reporting it for one more probe round, marked as confirmed, so that it is still
+                // counted.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
                     false => failing.iter().any(|node| node.addr == it.addr),

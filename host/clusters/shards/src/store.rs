@@ -50,7 +50,7 @@ impl ClusterStore {
         self.group.supports(Feature::NodeIdentity)
     }
 
-    /// Fails unless the fields of [`Feature::ReplicaSets`] may be written.
+    /// Fails unless all members support [`Feature::ReplicaSets`], so that the fields which it adds may be stored.
     pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
         match self.group.supports(Feature::ReplicaSets) {
             true => Ok(()),
@@ -134,7 +134,8 @@ impl ClusterStore {
         Ok(self.load(&key, Consistency::Linearizable).await?)
     }
 
-    /// A cluster from this member's copy of the store. On the leader, that copy is never behind what the nodes know.
+    /// Reads a cluster from this member's local copy of the store. On the Raft leader, that copy is at least as new as
+    /// any topology that the database nodes have received.
     pub(crate) async fn here(
         &self,
         cluster_ref: &ClusterRef,

@@ -1,8 +1,8 @@
-//! Chooses the replicas that take over when masters are moved between sites. Both the forecast and the move itself use
-//! this module.
+//! Chooses the replicas that take over when masters are moved between sites. Both the prediction of a move's outcome
+//! and the move itself use this module.
 //!
-//! For a planned change of master, replicas are not ranked by sequence number, because all that keep up end with the
-//! same data. So the choice is the same under any load.
+//! For a planned change of master, replicas are not ranked by how much they have replicated (their sequence number),
+//! because every replica that keeps up ends with the same data. So the choice does not depend on the write load.
 
 use std::collections::BTreeSet;
 

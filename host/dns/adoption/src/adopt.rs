@@ -64,7 +64,7 @@ pub struct AdoptionReport {
     pub proposals: Proposals,
 }
 
-/// What to stop managing.
+/// A request that names the record sets of a zone that Portolan should stop managing.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReleaseSpec {

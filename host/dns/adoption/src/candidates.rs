@@ -35,8 +35,9 @@ pub(crate) fn desired(
         key,
         ttl: Ttl::new(set.data.ttl.into())?,
         values: set.data.values.clone(),
-        // Leave the flag `adopt` off: the set is marked as owned when it is stored. The flag would let Portolan
-        // overwrite the existing records of a provider that is added to the zone later.
+        // Leave the flag `adopt` off. It is not needed, because the set is recorded as managed by Portolan when it is
+        // stored. With the flag, Portolan could overwrite the existing records of a provider that is added to the zone
+        // later.
         adopt: false,
         attributes: Default::default(),
         carried: Default::default(),

@@ -109,8 +109,9 @@ impl Adoption {
         records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
-    /// Builds the transaction that stores the new sites, the service, which sites serve its ISP lines, and Portolan's
-    /// ownership of its records. It does not delete the operator-defined records that the service replaces.
+    /// Builds the transaction that stores the new sites, the service, the assignment of its ISP lines to sites, and the
+    /// fact that Portolan now manages its records. The transaction does not delete the operator-defined records that
+    /// the service replaces.
     async fn writes(
         &self,
         drafts: &[ZoneDraft],

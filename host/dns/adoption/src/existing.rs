@@ -219,7 +219,8 @@ impl Adoption {
     pub(crate) async fn snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
         let store = self.store();
         let mut snapshot = SteeringSnapshot::clone(&store.snapshot());
-        // The in-memory snapshot lags slightly behind the store, so apply the newer sites and services.
+        // The in-memory snapshot lags slightly behind the store, so update it with the sites and services that were
+        // stored after its revision.
         let state = store.member.state(Stale).await?;
         for prefix in [keys::SITES, keys::SERVICES] {
             for (key, record) in state.range(Space::Steering, prefix, "") {

@@ -412,8 +412,8 @@ impl Adoption {
         is_watched: bool,
     ) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
-            // Require the desired records both at the provider and in the name servers' answers. The provider is read
-            // first, so its data can be older than the answers.
+            // Wait until both the provider's records and the name servers' answers match the desired records. Both are
+            // checked because the provider is read first, so what was read there can be older than the answers.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
             zone.error.is_some()
                 || lines.all(|it| {

@@ -37,8 +37,9 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // Rebuild the cache if an ownership document was deleted. To detect that, count the documents that were created
-        // before the last update: after a deletion, there are fewer than that update saw.
+        // Rebuild the cache if a document that lists the record sets owned by Portolan was deleted. To detect that,
+        // count the documents that already existed at the last cache update: after a deletion, there are fewer than
+        // that update counted.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

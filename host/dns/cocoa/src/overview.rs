@@ -111,7 +111,8 @@ async fn service_overview(
     })
 }
 
-/// The public name of each site, by the site's key. A site without a name gets a number, because codes are not public.
+/// The name to show publicly for each site, by the site's key. A site without a name is shown with a number, because
+/// site codes must not be made public.
 fn names(snapshot: &DeploymentSnapshot) -> BTreeMap<String, String> {
     let sites = snapshot.all_sites().zip(1..);
     sites

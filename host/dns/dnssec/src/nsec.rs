@@ -17,8 +17,8 @@ const LONGEST_LABEL: usize = 63;
 /// The range of names that an NSEC record covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
-    /// An ordinary name, not a delegation. The next name in its NSEC record is the immediate successor, so the record
-    /// denies no other name.
+    /// The name for which the NSEC record is made is an ordinary name, not a delegation. The record's next name is its
+    /// immediate successor in DNS order, so the record denies the existence of no other name.
     Name,
     /// The name is a delegation. The names below it belong to another zone, so the NSEC record's next name skips all of
     /// them (RFC 9824 §3.4).
@@ -95,7 +95,8 @@ mod tests {
     }
 
     proptest! {
-        /// The names have 251 to 255 octets, and their first labels are full or nearly so.
+        /// The generated domain names are 251 to 255 octets long, and their first labels are at or just below the limit
+        /// of 63 octets.
         #[test]
         fn even_the_longest_names_have_a_valid_successor(
             octet in select(vec![0, b'@', b'Z', b'z', 0xfe, 0xff]),

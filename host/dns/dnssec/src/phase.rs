@@ -45,7 +45,7 @@ impl SigningPhase {
         matches!(self, Self::Signing | Self::IntroducingKey | Self::RetiringKey | Self::Unsigning)
     }
 
-    /// Whether the phase can end only while the parent has the expected DS records.
+    /// Whether this DNSSEC phase can end only when the parent zone has the expected DS records.
     pub(crate) fn waits_for_parent(self) -> bool {
         !matches!(self, Self::Signing | Self::Secure | Self::IntroducingKey)
     }

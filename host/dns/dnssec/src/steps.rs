@@ -178,8 +178,8 @@ impl ZoneKeys {
         // When DNSSEC is being turned off, do not wait for unreachable members. In that phase, only the parent zone's
         // DS record has to expire from resolver caches.
         self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
-        // Add 10 % and one second to the wait for resolver caches, for answers in flight and for a later leader whose
-        // clock differs.
+        // Wait for the TTL plus 10 % and one second, so that resolver caches have expired. The margin covers answers
+        // still in flight, and a later leader whose clock differs from this one's.
         let wait_ms = u64::from(ttl) * 1_100 + 1_000;
         self.until_ms = self.awaited.is_empty().then_some(now_ms + wait_ms);
     }

@@ -20,7 +20,8 @@ pub struct SigningView {
     pub phase: SigningPhase,
     /// What happens next, or what the operator has to do.
     pub next: Message,
-    /// When the phase's wait for the caches of resolvers ends. Milliseconds since 1970.
+    /// When the zone's current DNSSEC phase stops waiting for old answers to expire from resolver caches. Milliseconds
+    /// since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
     /// The DS record that the parent should have now. None while it should have none.
@@ -37,8 +38,8 @@ pub struct SigningView {
     /// The DS records that any of the parent's servers returned at the last successful query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_ds: Option<BTreeSet<String>>,
-    /// Whether the phase waits for a parent zone that cannot be queried, so that an operator may confirm the DS record
-    /// by hand.
+    /// Whether an operator may confirm the DS record by hand. True if the current phase of DNSSEC signing waits for a
+    /// change at the parent zone, and the parent zone cannot be queried.
     pub can_be_confirmed: bool,
     /// The members that have not confirmed the zone's current DNSSEC keys. Until they do, the timer that lets old
     /// answers expire from resolver caches does not start.

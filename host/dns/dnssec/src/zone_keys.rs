@@ -19,8 +19,8 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ZoneKeys>()];
 const DELETE_DS: [u8; 5] = [0; 5];
 const DELETE_DNSKEY: [u8; 5] = [0, 0, 3, 0, 0];
 
-/// The keys of a zone, with all the state that a new leader needs to continue the signing phase. A zone is signed as
-/// long as this document exists.
+/// The DNSSEC keys of a zone, with all the state that a new Raft leader needs to continue enabling, rolling over or
+/// disabling them. A zone is signed as long as this document exists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneKeys {
     pub(crate) phase: SigningPhase,
@@ -113,7 +113,7 @@ impl ZoneKeys {
         self.all().any(|key| key.tag() == tag)
     }
 
-    /// The key whose DS the parent should have now.
+    /// The DNSSEC key whose DS record the parent zone should have now, if any.
     pub(crate) fn wanted(&self) -> Option<&ZoneKey> {
         let is_wanted = self.phase != SigningPhase::Signing && !self.phase.is_ending();
         is_wanted.then_some(&self.active)

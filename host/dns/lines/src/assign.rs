@@ -24,9 +24,9 @@
 //! * An owner whose health is unknown keeps its lines: missing information moves nothing.
 //! * If no site can serve a line, it stays as it is: a record that points to a dead site is better than none.
 //!
-//! A new ISP line is not assigned yet if the site that is configured for it has no address: nobody has reported that
-//! site down, and the existing record in the zone may point to it. A new line also waits until the site that it would
-//! go to has its first health check result.
+//! A newly added ISP line is not assigned to any site while the site configured for it has no known address. Nothing
+//! shows that this site is down, and the zone's existing record may already point to it. A new line also stays
+//! unassigned until the site that would get it has its first health check result.
 
 mod choice;
 mod offer;

@@ -149,7 +149,7 @@ impl CnameChoice<'_> {
         self.desired.insert(cname.clone(), desired);
     }
 
-    /// Why a domain name cannot have a CNAME on any ISP line.
+    /// The reason why a domain name cannot have a CNAME at all, whatever the ISP line. `None` if it can have one.
     fn obstacle_at_name(&self, served: &Served, name: &DomainName) -> Option<Message> {
         // These types do not prevent a CNAME: it replaces the addresses, and DNSSEC records may stand beside it (RFC
         // 4035 §2.5).

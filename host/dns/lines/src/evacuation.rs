@@ -17,9 +17,9 @@ pub struct EvacuatedSite {
     /// The site named to take over the evacuated site's lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether the evacuated site is back in service. The entry is flagged rather than deleted, because the version of
-    /// the plans for failover without a quorum is computed from its store revision. Deleting the entry could make that
-    /// version decrease.
+    /// Whether the evacuated site is back in service. A return sets this flag instead of deleting the document, because
+    /// the document's store revision goes into the version number of the configuration for failover without a quorum.
+    /// Deleting the document could make that version number decrease.
     pub has_returned: bool,
 }
 

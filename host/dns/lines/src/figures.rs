@@ -66,7 +66,7 @@ impl fmt::Display for Amount {
 pub struct Figure {
     /// The amount, in a unit that the operator chooses.
     pub value: Amount,
-    /// When the figure expires, unless it is reported again. Milliseconds since 1970.
+    /// When this reported demand or load value expires, unless it is reported again. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
 }

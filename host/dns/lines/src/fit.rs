@@ -42,7 +42,8 @@ impl ZoneContext<'_> {
 }
 
 /// Adjusts the services' desired record sets to the records that already exist in the zone. For example, it leaves
-/// unmanaged records alone and applies `update_only`. Returns warnings about the record sets that were left alone.
+/// records that Portolan does not manage alone, and creates no records for a service with `update_only`. Returns
+/// warnings about the record sets that were left alone.
 pub fn fit(composed: &mut Composed, services: &[Served], zone: &ZoneContext<'_>) -> Vec<Refusal> {
     if services.is_empty() {
         return Vec::new();

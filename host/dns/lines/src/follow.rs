@@ -79,7 +79,8 @@ pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -
 pub struct MasterSites {
     /// The sites that host the largest number of the cluster's master nodes. There are several in case of a tie.
     pub sites: BTreeSet<String>,
-    /// Since when these sites have had the most masters. Milliseconds since 1970.
+    /// Since when the sites in `sites` have hosted the largest number of the cluster's master nodes. Milliseconds since
+    /// 1970.
     pub since_ms: u64,
     /// The sites that once hosted the largest number of the cluster's master nodes, but do not at present.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

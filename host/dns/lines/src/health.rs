@@ -47,8 +47,8 @@ pub trait HealthView {
     fn health(&self, service: &Service, site: &Site, family: Family) -> Health;
     /// Whether a site has an address of the family.
     fn has_address(&self, site: &Site, family: Family) -> bool;
-    /// The health of each of a site's addresses, from which [`Self::health`] is derived. An implementation may leave it
-    /// unknown if the site has only one address.
+    /// The health of each of a site's addresses, from which [`Self::health`] is derived. An implementation need not
+    /// report this for a site that has only one address.
     fn addresses(&self, _: &Service, _: &Site, _: Family) -> Vec<(IpAddr, Health)> {
         Vec::new()
     }

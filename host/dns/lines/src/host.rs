@@ -236,7 +236,8 @@ mod tests {
         let (mut www, api) = (service("www", json!(["b"])), service("api", json!(["a"])));
         assert_eq!(conflict(&www, &[]), "");
         assert!(conflict(&www, &[&api]).contains("api.example.com leads to its own name"));
-        // The service `img` has no conflict: it points into the loop of the other two, but is not part of it.
+        // The services `www` and `api` point to each other in a loop. `img` has no conflict, because it only points
+        // into that loop and is not part of it.
         assert_eq!(conflict(&service("img", json!("all")), &[&www, &api]), "");
         www.survivor = from_value(json!({})).unwrap();
         assert!(conflict(&www, &[]).contains("survivor mode"));

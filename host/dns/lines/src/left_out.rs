@@ -30,8 +30,8 @@ pub(crate) fn left_out(
         return unproven;
     }
     let dead = those(&|_, health| health == Health::Down);
-    // If all of the site's addresses are dead, the DNS record stays as it is, unless an operator has forced the site
-    // up.
+    // If all of the site's addresses are down, keep the same addresses in the DNS record as before. The exception is a
+    // site that an operator has forced up: all of its addresses are then used.
     let as_before = those(&|address, _| site.intent != Intent::ForcedUp && was_out(address));
     let mut choices = [dead, as_before].into_iter();
     choices.find(|out| out.len() < each.len()).unwrap_or_default()

@@ -95,8 +95,8 @@ fn stands_in(default: &RecordType, on_line: &RecordType) -> bool {
     default == on_line || default.is("CNAME") || (on_line.is("CNAME") && is_address)
 }
 
-/// Removes the weights from the values. A value with weight 0 is dropped if another value gets clients, because it must
-/// not start to get traffic.
+/// Removes the weights from a record set's values. A value with weight 0 is dropped altogether if another value gets
+/// traffic, because without its weight it would start to get traffic too.
 fn drop_weights(values: &mut Vec<RecordValue>) {
     let is_picked = |value: &RecordValue| value.weight != Some(0);
     if values.iter().any(|value| value.enabled && is_picked(value)) {

@@ -100,8 +100,8 @@ impl Owners {
         })
     }
 
-    /// Clears the lists of addresses that health checks have excluded from DNS or admitted to it. Each ISP line's
-    /// record then gets all addresses of the sites that serve the line.
+    /// Clears the per-address results of health checks: the lists of addresses to leave out of DNS records and to admit
+    /// to them. Each ISP line's record then gets all addresses of the sites that serve the line.
     pub fn leave_nothing_out(&mut self) {
         for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
             owner.left_out.clear();

@@ -23,8 +23,8 @@ pub struct Surroundings<'a> {
     pub addresses: &'a SiteAddresses,
 }
 
-/// The first field of a service that has a new effect outside the service's zone, such as making members probe another
-/// port or run a command. A user who may only change that zone must not set it.
+/// The first field of a service whose new value has an effect outside the service's zone, such as making members probe
+/// another port or run a command. A user who may only change that zone must not set such a field.
 pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<InvalidField> {
     let before = around.services.iter().find(|it| it.name == service.name);
     if service.survivor.is_some() && before.is_none_or(|it| it.survivor != service.survivor) {

@@ -60,8 +60,8 @@ pub struct Service {
     /// the best site's.
     #[serde(default)]
     pub spread: bool,
-    /// The site that serves all lines of the service, whatever lines the sites list. Only the `spares` take over from
-    /// it.
+    /// The site that serves this service on all ISP lines, regardless of which lines each site is configured for. Only
+    /// the sites in `spares` take over from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<SiteCode>,
     /// The sites that take over from the primary, the best first.
@@ -252,7 +252,7 @@ pub enum All {
     All,
 }
 
-/// Nodes of a cluster, by their role.
+/// The database nodes that a service's DNS records point to, selected by cluster and role (master or replica).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterTarget {

@@ -14,7 +14,8 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::{self, Target};
 
-/// A site's health according to its own check, or to the liveness of its member.
+/// A site's health according to the site's own health check or, if it has none, to whether the Raft member at the site
+/// is alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteHealth {
     /// The health of the site as a whole: that of its better address family.
@@ -68,7 +69,8 @@ impl SiteHealth {
         all.filter_map(|(address, health)| (*health == Health::Down).then_some(*address))
     }
 
-    /// The health of each address of a family for a service. `health_of` returns the health of one target.
+    /// The health of a service at each of a site's addresses in one address family. `health_of` returns the health of
+    /// one health check target.
     pub fn for_service(
         &self,
         service: &Service,

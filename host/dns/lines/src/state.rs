@@ -30,7 +30,7 @@ impl SiteState {
     pub const ALL: [Self; 6] =
         [Self::Up, Self::Returning, Self::Down, Self::Unknown, Self::Draining, Self::Forced];
 
-    /// The state that follows from the operator's intent and the site's health.
+    /// The site state that follows from the operator's setting (automatic, draining or forced) and the site's health.
     pub fn of(intent: Intent, health: Health) -> Self {
         match (intent, health) {
             (Intent::ForcedUp | Intent::ForcedDown, _) => Self::Forced,

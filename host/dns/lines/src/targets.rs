@@ -1,4 +1,4 @@
-//! The targets of health checks: the addresses of sites and services, and members.
+//! The targets of health checks. A target is an address of a site or of a service, or a member of the group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -51,8 +51,8 @@ impl Target {
         TargetId(hex::encode(&Sha256::digest(text)[..ID_BYTES]))
     }
 
-    /// How long line assignment waits for the first up or down decision on this target, in milliseconds: the time that
-    /// it takes to declare a target down that never answers.
+    /// How long the assignment of ISP lines to sites waits for this health check target's first up or down result, in
+    /// milliseconds. It is the time needed to declare the target down if it never answers.
     pub fn first_verdict_ms(&self) -> u64 {
         let pace = self.pace();
         let probes = u64::from(pace.down_after) * (pace.timeout_ms + pace.interval_ms);
@@ -98,8 +98,8 @@ pub fn of_site(site: &Site, known: &SiteAddresses) -> Vec<Target> {
         .collect()
 }
 
-/// The target that decides whether a site is up at `address`; with `None`, a target that does not depend on the site's
-/// addresses. Returns `None` if nothing checks the site.
+/// The health check target that decides whether a site is up at `address`. If `address` is `None`, only a target that
+/// does not depend on the site's addresses is returned. Returns `None` if nothing checks the site.
 pub fn of_site_at(site: &Site, address: Option<IpAddr>) -> Option<Target> {
     let Some(check) = &site.check else {
         return site.member.map(Target::Member);

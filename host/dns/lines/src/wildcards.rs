@@ -1,8 +1,8 @@
 //! Keeps a wildcard service answering for a name after a record is created below that name. Pure.
 //!
-//! A wildcard answers only for names that do not exist, and `_acme-challenge.blog` makes `blog` exist (RFC 4592
-//! §2.2.2). So `blog` gets a CNAME to a name that the wildcard still answers for, and thereby follows the wildcard's
-//! lines and failovers.
+//! A wildcard answers only for names that do not exist, and a record at `_acme-challenge.blog` makes the name `blog`
+//! exist (RFC 4592 §2.2.2). So Portolan adds a CNAME at `blog` that points to a name which the wildcard still matches.
+//! `blog` then gets the same answers as the wildcard, on each ISP line and after each failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,9 @@ use portolan_dns::{
 };
 use portolan_types::{Message, message};
 
-/// A record at `a.b.example.com` stops `*.example.com` from matching `b.example.com`. Portolan repairs that with a
-/// CNAME at `b.example.com`, whose target is this label in place of the `*`.
+/// The label that replaces `*` in the target of a generated CNAME. A record at `a.b.example.com` stops `*.example.com`
+/// from matching `b.example.com`. Portolan repairs that with a CNAME from `b.example.com` to
+/// `portolan-wildcard.example.com`, which the wildcard still matches.
 const COVERED: &str = "portolan-wildcard";
 fn why() -> Message {
     message!(

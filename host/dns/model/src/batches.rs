@@ -38,9 +38,9 @@ pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
 
 /// The deletes that must wait because a record set cannot be written now, each with the key of that set.
 ///
-/// No record set is deleted at a name where another set cannot be written yet, because that set may be its replacement.
-/// A delete that makes room for a create waits only for sets on its own line, so that one bad line does not keep the
-/// others from failing over.
+/// No record set is deleted at a name where another set cannot be written yet, because the unwritten set may be its
+/// replacement. The exception is a delete that makes room for a create: it waits only for sets on its own ISP line, so
+/// that a problem on one line does not keep the other lines from failing over.
 pub fn held_deletes<'a>(
     actions: &[Action],
     unwritten: impl Iterator<Item = &'a RecordKey>,

@@ -247,8 +247,9 @@ impl<'a> Decision<'a> {
         observed: Option<&'a RecordSet>,
     ) -> Result<&'a RecordSet, Message> {
         let met = observed.filter(|existing| desired.is_met_by(existing));
-        // Skip the capability check for a paused set that already exists as desired: it may have been paused at the
-        // provider, even if the plugin cannot pause sets.
+        // If the desired record set is paused and the provider already has it in that state, do not check that the
+        // plugin supports it. Someone may have paused it directly at the provider, even though the plugin cannot pause
+        // sets.
         if desired.serves() || met.is_none() {
             admissible(desired, self.input.caps)?;
         }
@@ -425,8 +426,8 @@ impl<'a> Decision<'a> {
         owned.is_some_and(|owned| owned.recognises(&set.data))
     }
 
-    /// The existing sets that cannot coexist with `key`: a CNAME is alone on its line (RFC 1034 §3.6.2;
-    /// providers with lines check this line by line).
+    /// The existing record sets that cannot coexist with `key`. A CNAME must be the only record set at its name (RFC
+    /// 1034 §3.6.2); providers with ISP lines check this separately for each line.
     fn clashing<'k>(&'k self, key: &'k RecordKey) -> impl Iterator<Item = &'k RecordSet> {
         let observed = self.input.observed;
         let may_clash = key.rtype.is("CNAME") || self.aliases.contains(&key.name);
@@ -435,8 +436,9 @@ impl<'a> Decision<'a> {
         beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
-    /// Repeatedly removes from a zone's planned changes those that must not be made (`withhold`), because removing one
-    /// change can rule out another. The loop ends because each pass but the last removes changes.
+    /// Calls `withhold`, which removes the planned changes of a zone that must not be made, until it removes no more.
+    /// It is repeated because removing one change can rule out another. The loop ends because each pass but the last
+    /// removes changes.
     fn withhold_until_settled(&mut self, withhold: impl Fn(&mut Self)) {
         loop {
             let left = self.actions.len();

@@ -49,7 +49,7 @@ fn is_half_made(set: &RecordSet, content: &str, owned: &Ownership) -> bool {
 }
 
 impl KeptAttributes {
-    /// Whether no record has an attribute.
+    /// Whether none of the remembered records has a provider-specific attribute, such as a proxy flag.
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|it| it.attributes.is_empty())
     }

@@ -23,7 +23,8 @@ pub struct LineMap {
 /// The result of [`LineMap::translate`].
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// For each provider's line code that was substituted, Portolan's code that it replaced, such as `CT-gd`.
+    /// Maps each of the provider's own ISP line codes that the translation has put in to the Portolan line code that it
+    /// replaced, such as `CT-gd`.
     pub nested: BTreeMap<LineCode, LineCode>,
     /// The desired record sets that were removed because their ISP line cannot be translated to one of the provider's
     /// line codes.
@@ -77,8 +78,8 @@ impl LineMap {
     }
 
     /// Translates Portolan's ISP line codes to the provider's codes, in the desired record sets and in the keys of the
-    /// sets to leave unchanged (`kept`). Also removes the duplicate entries that `add_aliases` put into the existing
-    /// record sets (`sets`).
+    /// sets to leave unchanged (`kept`). Also removes from the existing record sets (`sets`) the copies that
+    /// `add_aliases` added under a second key.
     pub fn translate(
         &self,
         desired: &mut Vec<Desired>,

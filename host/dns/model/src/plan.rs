@@ -115,8 +115,8 @@ impl Owned {
         self.last.is_some() || observed.values.iter().all(is_pending)
     }
 
-    /// Whether someone else has changed the set: the existing data is neither what was last written nor a part of what
-    /// was being written.
+    /// Whether someone other than Portolan has changed the record set. That is the case if the provider's data differs
+    /// from what Portolan last wrote, and an unfinished write by Portolan cannot explain the difference.
     pub fn was_changed_outside(&self, observed: &RecordData) -> bool {
         let Some(last) = &self.last else { return false };
         let mut ours: BTreeSet<&str> = last.contents();

@@ -35,7 +35,8 @@ pub enum Outcome {
     Applied,
     /// The zone was already as desired.
     Already,
-    /// The zone no longer has the set as in `before`; nothing was written.
+    /// The record set in the zone no longer matches the state that the change expected (`before`), so nothing was
+    /// written.
     Stale,
 }
 
@@ -67,7 +68,8 @@ pub struct Features {
 pub struct Caps {
     /// The optional features that the provider supports.
     pub features: Features,
-    /// The record types that the provider can read and write. `TYPE` stands for all types that have only a number.
+    /// The record types that the provider can read and write. The entry `TYPE` stands for all types that have no name
+    /// and are known only by their number.
     pub record_types: BTreeSet<RecordType>,
     /// The maximum number of values in one record set.
     pub max_values: u32,
@@ -117,8 +119,8 @@ pub struct Line {
 pub struct RecordPage {
     /// The sets whose keys are well formed.
     pub sets: Vec<RecordSet>,
-    /// How many other sets the page had, with names, types or lines that Portolan would never write. They are counted
-    /// and left alone.
+    /// The number of record sets on this page that were skipped because Portolan would never write their name, type or
+    /// line. Portolan only counts them and never changes them.
     pub foreign: usize,
     /// The number of record sets on all pages together, if the service reports it. It includes the sets that were
     /// skipped for a malformed key.

@@ -24,15 +24,15 @@ impl ReadBudget {
         Self { limit: REMOTE, spent: 0 }
     }
 
-    /// The memory limit for reading a listing from this DNS provider. The limit depends on whether the provider is a
-    /// service outside the Raft group.
+    /// The memory limit for reading a listing from this DNS provider. The limit depends on whether the provider is an
+    /// external service or is built into Portolan.
     pub(crate) fn of(provider: &dyn DnsProvider) -> Self {
         let limit = if provider.is_remote() { REMOTE } else { LOCAL };
         Self { limit, spent: 0 }
     }
 
-    /// Halves the memory budget, for reading names one by one. One half is for the names read so far, and the other for
-    /// the name being read.
+    /// Halves the memory budget, for when a zone is read one domain name at a time. One half is for the records read so
+    /// far, and the other for the records of the name being read.
     pub(crate) fn half(self) -> Self {
         Self { limit: self.limit / 2, ..self }
     }
@@ -66,7 +66,7 @@ pub(crate) fn slot<T>() -> usize {
     3 * size_of::<T>()
 }
 
-/// The worst-case memory of a string in a set of strings.
+/// The most bytes of memory that one string can take as an element of a set of strings.
 pub(crate) fn text_in_set(text: &str) -> usize {
     slot::<(String, usize)>() + allocation(text.len())
 }

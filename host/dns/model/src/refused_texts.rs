@@ -17,7 +17,8 @@ pub enum Omission {
     /// Writes the record set to the provider without the comments and tags that an operator has set. They stay in
     /// Portolan's desired state, so nothing is lost.
     Requested,
-    /// Leaves out all comments and tags, including those that the record set inherits from earlier records.
+    /// Sends the record set without any comments or tags, not even those that it would inherit from the records that
+    /// were at its name before.
     All,
 }
 
@@ -31,8 +32,9 @@ impl Omission {
         attributes.0.retain(|name, value| value.is_switch() || !is_omitted(name));
     }
 
-    /// Returns a copy of the record set without comments and tags, or `None` if there is nothing to remove. `All`
-    /// removes all of them, and `Requested` only those named in `requested`, which an operator has set.
+    /// Returns a copy of the record set without comments and tags, or `None` if there is nothing to remove. The variant
+    /// `All` removes every comment and tag. `Requested` removes only those in `requested`, the attributes that an
+    /// operator has set.
     pub fn of_set(self, set: &RecordSet, requested: Option<&Attributes>) -> Option<RecordSet> {
         let mut plain = set.clone();
         plain.details.as_mut()?.attributes.values_mut().for_each(|it| self.apply(it, requested));
@@ -58,9 +60,9 @@ impl Action {
     }
 }
 
-/// Asks the provider whether it accepts each rejected record set without its comments and tags. If so, removes them
-/// from the set and updates `normalized`. Returns the original rejection reasons of these sets. If the second query
-/// fails, the set stays rejected.
+/// Asks the provider whether it would accept each rejected record set without its comments and tags. If so, removes the
+/// comments and tags from the set and updates `normalized`. Returns the original rejection reasons of these sets. If
+/// asking the provider fails, the set stays rejected.
 pub async fn leave_out_refused_texts(
     provider: &dyn DnsProvider,
     zone: &ZoneName,

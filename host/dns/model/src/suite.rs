@@ -32,8 +32,8 @@ pub struct Broken {
     pub message: String,
 }
 
-/// The contents that a provider declined to store during the suite. The contract allows that, so the suite's caller
-/// decides whether it is expected.
+/// The record contents that a DNS provider declined to store during the conformance suite. Providers are allowed to
+/// decline, so the suite's caller decides whether that is expected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// The contents that the provider refused to hold, each with its type: `TXT "…"`.
@@ -333,7 +333,8 @@ impl<'a> Suite<'a> {
 
     async fn normal(&self, step: &'static str, set: &RecordSet) -> Result<RecordSet, Broken> {
         let mut normal = self.all_normal(step, std::slice::from_ref(set)).await?;
-        // `all_normal` has checked that one set gets one answer.
+        // The list is never empty here, because `all_normal` has already checked that the provider returned one result
+        // for the one record set.
         normal.pop().ok_or_else(|| broken(step, "no answer"))
     }
 

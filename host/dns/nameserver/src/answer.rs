@@ -185,9 +185,9 @@ impl Search<'_> {
         true
     }
 
-    /// Whether the name server in an NS record is outside this zone or has an address in it. If neither, its NS record
-    /// is left out of answers, because some resolvers give up on a server without an address. If that leaves no NS
-    /// record, resolvers keep using the parent zone's.
+    /// Whether resolvers can find an address for the name server in an NS record: its name is outside this zone, or has
+    /// an address in this zone. Otherwise the NS record is left out of answers, because some resolvers give up on a
+    /// server without an address. If no NS record is left, resolvers keep using those from the parent zone.
     fn can_be_found(&self, server: &RData) -> bool {
         let RData::NS(host) = server else { return true };
         let host = LowerName::new(&host.0);

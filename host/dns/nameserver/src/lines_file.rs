@@ -208,7 +208,8 @@ impl Files {
         faults.collect()
     }
 
-    /// Gives each file that has errors its last good list, as saved before the restart.
+    /// For each lines file (a list of IP networks with their ISP lines) that has errors, uses its last valid content,
+    /// which was saved before the daemon restarted.
     fn restore(&mut self) {
         let path = self.last_good.as_ref();
         let path = path.filter(|_| self.all.iter().any(|file| !file.is_good));

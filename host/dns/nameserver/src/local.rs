@@ -305,8 +305,8 @@ impl DnsProvider for Local {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        // Create a missing zone only when the whole zone is read. Reads of a single name skip this for speed: the whole
-        // zone has always been read before them.
+        // If the zone does not exist, create it only when the whole zone is being read. A read of a single name skips
+        // this for speed, which is safe because it always comes after a read of the whole zone.
         if name.is_none() {
             self.ensure(zone).await?;
         }

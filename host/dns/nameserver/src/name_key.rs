@@ -8,7 +8,8 @@ use smol_str::{SmolStr, SmolStrBuilder};
 
 /// The character that ends each label in a key. It sorts before any character within a label.
 const END: char = '\0';
-/// The escape character for the octets 0 and 1 in a label. It is followed by 1 or 2 respectively.
+/// The escape character for the octets 0 and 1 in a DNS label. Octet 0 is written as this character followed by 1, and
+/// octet 1 as this character followed by 2.
 const ESCAPE: char = '\u{1}';
 
 /// A name as a map key: its labels from the root down, in lower case. String order of keys is the canonical order of

@@ -62,7 +62,8 @@ pub struct RateOptions {
     /// Similar answers (same kind, same name) per second to one client network; 0 for no limit. A
     /// resolver repeats a question only when the TTL has expired, so it gets few similar answers.
     pub answers_per_second: u32,
-    /// The burst that a network may get before the limit applies, in seconds of its rate.
+    /// The burst of answers that a client network may get before the rate limit applies, as a number of seconds' worth
+    /// of `answers_per_second`.
     pub burst_seconds: u32,
     /// Every n-th answer over the limit is sent truncated, so that real clients can retry over TCP.
     /// The others are dropped. 0 drops all.

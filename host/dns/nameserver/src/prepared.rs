@@ -47,8 +47,8 @@ pub(crate) struct Responses {
 
 impl Responses {
     /// Writes the response to an ordinary query into `out`, and returns its response code. `None` for any other packet,
-    /// or if the response is longer than `longest` or than the client allows. A response that the rate limit does not
-    /// `admit` is neither signed nor written.
+    /// or if the response is longer than `longest` or than the client allows. If the rate limit check `admit` returns
+    /// false, the response is neither signed nor written.
     pub(crate) fn respond(
         &mut self,
         (catalog, lines, keys): (&Arc<Catalog>, &Lines, &ServerKeys),

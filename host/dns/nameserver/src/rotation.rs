@@ -29,7 +29,8 @@ pub(crate) fn addresses(answers: &[Record]) -> usize {
     answers.iter().rev().take_while(is_address).count()
 }
 
-/// Rotates the addresses by a random number, before they are signed.
+/// Rotates the order of the address records in an answer by a random number of positions. This is done before the
+/// answer is signed.
 pub(crate) fn rotate(answers: &mut [Record], dice: u64) {
     let (count, all) = (addresses(answers), answers.len());
     if count > 1 {
@@ -49,8 +50,8 @@ pub(crate) struct Rotation {
 }
 
 impl Rotation {
-    /// The rotation for an encoded response. `None` unless the response ends in several address records that can be
-    /// swapped.
+    /// Prepares to rotate the order of the address records in an encoded DNS response. `None` unless the response ends
+    /// in several address records that can be swapped.
     pub(crate) fn of(message: &Message, encoded: &[u8]) -> Option<Self> {
         let count = Some(addresses(&message.answers)).filter(|count| *count > 1)?;
         let (answers, after) = before_signature(&message.answers);
@@ -64,7 +65,8 @@ impl Rotation {
         (are_alike && are_last).then(|| Self { count, length, after, turn: AtomicUsize::new(0) })
     }
 
-    /// Puts the next address first, in a copy of the encoded response.
+    /// Rotates the address records in a copy of the encoded DNS response, so that each response begins with the next
+    /// address (round robin).
     pub(crate) fn apply(&self, encoded: &mut [u8]) {
         let turn = self.turn.fetch_add(1, Relaxed) % self.count;
         let end = encoded.len() - self.after;

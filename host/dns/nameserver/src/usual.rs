@@ -161,7 +161,8 @@ impl<'a> Opt<'a> {
     }
 }
 
-/// Appends an OPT record up to its options, which take `length` bytes.
+/// Appends an EDNS OPT record without its options. The caller appends the options afterwards, and `length` is their
+/// size in bytes.
 fn write_opt(out: &mut Vec<u8>, flags: u8, length: u8) {
     out.extend(OPT);
     out.extend(OFFERED.to_be_bytes());

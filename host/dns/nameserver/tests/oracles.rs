@@ -38,7 +38,7 @@ struct Question {
     bytes: Option<u16>,
 }
 
-/// An answer as one client sees it.
+/// A DNS response, as one of the clients in the test has parsed it.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 struct Seen {
     status: String,

@@ -32,8 +32,8 @@ pub(crate) fn overseas() -> Option<LineCode> {
     LineCode::parse("OverSea").ok()
 }
 
-/// The line of a network in China, as exact as the names allow. One of `places` may be its province, and one of
-/// `owners` its ISP.
+/// The most specific line code that can be derived for a network in China from the given names. `places` may include
+/// the name of its province, and `owners` the name of its ISP.
 pub(crate) fn in_china(places: &[&str], owners: &[&str]) -> Option<LineCode> {
     let is_named = |names: &[&str]| {
         let mut places = places.iter().map(|it| it.trim_start_matches("中国"));

@@ -151,8 +151,8 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
         let within = self.starts[block..].iter().take(BLOCK);
         let after = block + within.filter(|it| { it.first } <= client).count();
         let Start { first, line } = self.starts[after - 1];
-        // Compute the EDNS Client Subnet scope: the shortest prefix of the client's address that excludes the addresses
-        // just before and just after the table range that contains the client.
+        // Compute the EDNS Client Subnet scope. The client lies in one address range of the table, and the scope is the
+        // shortest prefix of the client's address whose network stays within that range.
         let unused = 128 - 8 * size_of::<A>() as u32;
         let client: u128 = client.into();
         let telling = |other: u128| (client ^ other).leading_zeros() - unused + 1;

@@ -19,8 +19,8 @@ pub struct FormerAnswers {
     /// For each value that was removed from a DNS record that belongs to no service: until when resolvers may still
     /// cache it.
     of_records: BTreeMap<String, u64>,
-    /// Only `MAX_VALUES` removed DNS record values are tracked individually. This is until when resolvers may still
-    /// cache any of the rest.
+    /// The time until which resolvers may still cache those removed DNS record values that are not tracked
+    /// individually. Only `MAX_VALUES` values are tracked individually.
     of_others: u64,
 }
 

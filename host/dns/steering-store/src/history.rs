@@ -85,8 +85,8 @@ impl History {
         }
     }
 
-    /// Returns the changes at one provider, or at all providers. The entries name their provider only if the zone has
-    /// or had more than one.
+    /// Returns the zone's history entries for one DNS provider, or for all providers. The entries name their provider
+    /// only if the zone has or had more than one.
     fn shown(
         mut self,
         copies: &[ActiveCopy],
@@ -166,8 +166,8 @@ impl<'a> ZoneHistories<'a> {
             };
             let zone = zone_name(key.strip_prefix(keys::HISTORIES).unwrap_or(&key))?;
             let history: History = decode(&key, &record.value)?;
-            // Histories are visited by time of last write. Stop at one that is too old for the result, because the rest
-            // are older still.
+            // The zones' change histories are visited most recently written first. Stop when a history's newest entry
+            // is too old to get into the result, because the remaining histories are older still.
             let newest = history.entries.iter().map(|it| it.at_ms).max();
             let last = changes.get(limit - 1).map(|it| it.change.at_ms);
             if newest.zip(last).is_some_and(|(newest, last)| newest < last) {

@@ -163,7 +163,8 @@ impl SteeringStore {
         let named = BTreeSet::from_iter(service.named_sites().map(|(_, code)| keys::site(code)));
         for key in named {
             sites.extend(self.load::<Site>(&key, consistency).await?.map(|it| it.document));
-            // The first read has brought the local replica up to date.
+            // The first read has brought this member's copy of the store up to date, so the remaining reads can be
+            // local.
             consistency = Consistency::Stale;
         }
         Ok(sites)

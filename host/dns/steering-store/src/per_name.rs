@@ -89,8 +89,9 @@ pub fn write<P: NameDocument>(txn: Txn, zone: &P::Zone, document: &NameWrite<P>)
     add(txn, zone, document).0
 }
 
-/// Splits the writes into transactions of limited size (usually one), and returns each with the writes that it
-/// contains. `guard` adds the extra guards that a name's document depends on.
+/// Splits writes of per-name documents into transactions of limited size, and returns each transaction with the writes
+/// that it contains. Usually one transaction is enough. `guard` adds any further conditions that the write of a name's
+/// document depends on.
 pub fn transactions<'a, P: NameDocument>(
     zone: &P::Zone,
     mut writes: &'a [NameWrite<P>],

@@ -1,5 +1,5 @@
-//! Zones that were restored from a backup. The old group may still be running, so the new group stops writing to such a
-//! zone if another writer keeps changing it.
+//! Zones that were restored from a backup into a new Raft group. The group that made the backup may still be running
+//! and writing to the same zones. So the new group stops writing to such a zone if another writer keeps changing it.
 
 use std::collections::BTreeSet;
 

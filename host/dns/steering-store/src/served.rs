@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{NameDocument, Scope, SteeringError, SteeringStore, ZoneCopy};
 
-/// The record attributes that one provider has or had at a name.
+/// The record attributes (such as a proxy flag) that one DNS provider has or had for the records at one domain name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttributesAt {
     pub records: KeptAttributes,

@@ -370,7 +370,8 @@ impl SteeringSnapshot {
         observed.or_else(|| self.verdict(target))
     }
 
-    /// Whether the members on any ISP line see a health check target as down.
+    /// Whether any health check target is down as seen from some ISP line, according to the members that probe from
+    /// inside that line.
     pub fn is_down_on_a_line(&self) -> bool {
         let all = self.line_verdicts.values();
         let mut found = all.flat_map(|it| it.document.lines.values());

@@ -86,7 +86,8 @@ async fn record(
     if after.timeless() == before.timeless() {
         return Ok(());
     }
-    // Report only failures, recoveries and a new host name. The addresses of a CDN change too often for events.
+    // Create an event only if resolving the site's host name starts to fail or recovers, or if the host name is new. A
+    // change of addresses creates none, because a CDN's addresses change too often.
     let event = match (before.failure(), after.failure()) {
         (None, Some(failure)) => {
             Some(message!("dns-site", "the site {code}: {message}", message = failure.message))

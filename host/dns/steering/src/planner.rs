@@ -97,7 +97,7 @@ pub(crate) fn ended_abnormally(error: &JoinError) -> SteeringError {
 
 /// The desired record sets of a part of a zone, as far as they can be computed without a request to the vendor.
 pub(crate) struct Composition {
-    /// The services, each with the name of its records.
+    /// Each service, together with the domain name of its records.
     pub(crate) names: Vec<(DomainName, ServiceName)>,
     pub(crate) composed: Composed,
     /// In a zone with several providers: the record sets of services that need a line or weights which this provider
@@ -197,8 +197,8 @@ impl Planner {
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
         // Record sets that Portolan wrote through the zone's previous provider are normally not deleted, because
-        // clients may still depend on them. A managed zone with several providers is the exception: a provider that
-        // rejoins must lose the sets that were deleted at the others meanwhile.
+        // clients may still depend on them. The exception is a managed zone with several providers: when a provider is
+        // added back, the sets that were deleted at the other providers in its absence must be deleted there too.
         if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }

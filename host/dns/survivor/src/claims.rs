@@ -44,8 +44,8 @@ pub(crate) enum Claim {
 type Precedence<'a> = (Reverse<u64>, usize, &'a SiteName);
 
 impl Survivor {
-    /// What this member must publish in its heartbeat TXT record: the lines that it wants, the lines that it has taken,
-    /// and whether it has a quorum.
+    /// What this member must publish in its heartbeat TXT record: the DNS lines that it asks to serve, the DNS lines
+    /// that it has taken over, and whether it has a Raft quorum.
     pub(super) fn summary(&self) -> ClaimSummary {
         let chosen = |wanted: fn(&OwnClaim) -> bool| {
             let claims = self.claims.iter().filter(|(_, claim)| wanted(claim));
@@ -137,9 +137,9 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// Whether the site that a DNS line's record points to is out of the way of a takeover, because it is dead or has
-    /// released the line. Also true if the record points to this member's site or the line's regular site, since this
-    /// check is only about third sites.
+    /// Whether the site that a DNS line's record points to no longer blocks a takeover of the line, because that site
+    /// is dead or has released the line. Always true if the record points to this member's site or to the line's
+    /// regular site, because this check concerns only other sites.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -153,9 +153,9 @@ impl Survivor {
         }
     }
 
-    /// Whether this member has waited long enough to ask for a dead site's line. It waits two more heartbeat intervals
-    /// for each live site that precedes it in the line's takeover order. It does not wait forever, because such a site
-    /// may see no failure or be unable to serve.
+    /// Whether this member has waited long enough to ask to take over a dead site's DNS line. It waits two extra
+    /// heartbeat intervals for each live site that precedes its own site in the line's takeover order. It does not wait
+    /// for those sites forever, because they may see no failure or be unable to serve.
     fn is_its_turn(&self, at: usize, rank: usize) -> bool {
         let rule = &self.plan.lines[at];
         let before = rule.takers.iter().take(rank - 1);
@@ -194,8 +194,8 @@ impl Survivor {
         let home = &self.plan.lines[at].home;
         let home_asks = self.presence(home).is_live() && self.claim_of(home, at).is_some();
         let ill = self.health(&self.me, at) == OwnVerdict::Down;
-        // Give the DNS line up if a higher-ranked site has taken it too. That can happen only if the protocol's
-        // assumptions were violated.
+        // Stop serving the DNS line if a higher-ranked site has also taken it over. Two sites can both take a line only
+        // if the assumptions of the protocol for failover without a quorum were violated.
         let mine = self.precedence(at, &self.me);
         let beaten = self
             .rivals(at)
@@ -293,8 +293,8 @@ impl Survivor {
         }
     }
 
-    /// Resets this member's requests to take over DNS lines to "not yet visible to other sites". Called when the
-    /// heartbeat record that carried them was displaced from the zone.
+    /// Marks this member's requests to take over DNS lines as not yet visible to other sites. Called when the heartbeat
+    /// TXT record that carried those requests is no longer in the zone.
     pub(super) fn claims_are_hidden(&mut self) {
         for claim in self.claims.values_mut() {
             if let OwnClaim::Wanting { shown_ms } = claim {

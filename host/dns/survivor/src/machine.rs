@@ -297,8 +297,9 @@ impl Survivor {
         self.take_own_value(asked_ms, now_ms, &zone);
         self.sightings.interrupt_after_gap(2 * times.interval, now_ms);
         if self.quorum == Quorum::Lost && !self.writes_arrive(now_ms) {
-            // This member's own writes are failing, so start measuring the other sites' silence from zero again. The
-            // DNS provider may be down, in which case their missing heartbeats prove nothing.
+            // This member's own writes to the zone are failing, so restart the timers that measure how long other sites
+            // have not renewed their heartbeats. The DNS provider may be down, in which case the missing heartbeats
+            // prove nothing.
             self.sightings.interrupt();
         }
         if !self.sightings.is_watching() {
@@ -323,9 +324,9 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence number that another site must repeat in its heartbeat to prove that the heartbeat is fresh. It is
+    /// The sequence number that another site must quote in its heartbeat to prove that the heartbeat is recent. It is
     /// the number of this member's newest heartbeat that is at least three intervals old, because every live site has
-    /// read that one.
+    /// had time to read a heartbeat of that age.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;

@@ -106,8 +106,8 @@ impl Survivor {
         orders.push(Order::Point { id, lines, not_after_ms });
     }
 
-    /// The latest time at which a change of records may be sent, so that it takes effect before another site can take
-    /// the DNS line over.
+    /// The latest time at which this site may send a record change to the DNS provider, so that the change takes effect
+    /// before another site can take over the ISP line.
     fn may_send_until(&self, now_ms: u64) -> u64 {
         let times = &self.plan.timing;
         let soon = now_ms + times.send_window;

@@ -117,7 +117,7 @@ pub enum Order {
         /// The id to pass back with the result of the read.
         id: CallId,
     },
-    /// Make this the only TXT value under this name.
+    /// Publish this site's heartbeat: make `text` the only TXT value at the DNS name `name`.
     Publish {
         /// The id to pass back with the result of the call.
         id: CallId,
@@ -152,8 +152,9 @@ pub enum Order {
         /// DNS lines over.
         not_after_ms: u64,
     },
-    /// There is a quorum again, and none of this member's writes is in flight: merge these actions, which it took
-    /// without a quorum, into the group's history, then send [`Input::Merged`].
+    /// Tells the caller to merge these actions, which this member took without a quorum, into the group's history, and
+    /// then to send [`Input::Merged`]. It is issued once there is a quorum again and none of this member's writes is in
+    /// flight.
     HandBack(Vec<SurvivorAction>),
 }
 
@@ -200,8 +201,8 @@ impl SurvivorAction {
 pub enum SurvivorActionKind {
     /// The site announced in the zone that it wants to serve the DNS line.
     Claimed,
-    /// The site withdrew its request to serve the DNS line, because a higher-ranked site wanted it or the reason for a
-    /// takeover was gone.
+    /// The site withdrew its request to serve the DNS line, because a higher-ranked site also asked for the line or
+    /// because the takeover was no longer needed.
     Withdrew,
     /// The site won the exclusive right to serve the line: it read its request back from the zone, and no other site
     /// had asked for the line.
@@ -211,8 +212,8 @@ pub enum SurvivorActionKind {
         /// The site that the record pointed to before.
         from: SiteName,
     },
-    /// The site stopped serving the DNS line voluntarily: the line's regular site is back, the quorum is back, or its
-    /// own service is down.
+    /// The site stopped serving the DNS line voluntarily, because the line's regular site is back, the quorum is back,
+    /// or the service is down at this site too.
     Released,
     /// The site could not renew its heartbeat TXT record in time, and gave up serving the DNS line.
     Lapsed,

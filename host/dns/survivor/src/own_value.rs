@@ -162,8 +162,8 @@ impl OwnValue {
         must_show
     }
 
-    /// When the write of this member's last heartbeat was confirmed. `None` if it is unconfirmed, or if the predicate
-    /// `enough` rejects the heartbeat's claims on DNS lines.
+    /// The time at which this member's last heartbeat was confirmed to be in the zone. `None` if it is not confirmed
+    /// yet, or if the predicate `enough` returns false for the DNS lines that the heartbeat requests or holds.
     pub(crate) fn stands_ms(&self, enough: impl Fn(&ClaimSummary) -> bool) -> Option<u64> {
         let written = self.written.as_ref()?;
         written.stands_ms.filter(|_| enough(&written.summary))
@@ -197,8 +197,8 @@ impl OwnValue {
         self.written.as_ref().map(|written| written.ordered_ms)
     }
 
-    /// Until when no other site can consider this member gone. `None` before its first heartbeat TXT record is in the
-    /// zone.
+    /// The time until which no other site can consider this member dead, given its last heartbeat. `None` before its
+    /// first heartbeat TXT record is in the zone.
     pub(crate) fn lease_until_ms(&self, times: &Times) -> Option<u64> {
         self.acknowledged_ms.map(|ordered| ordered + times.lease)
     }

@@ -282,8 +282,8 @@ pub(crate) struct Times {
     /// The time limit for sending a request to the DNS provider, in milliseconds, counted from when the state machine
     /// ordered the request.
     pub(crate) send_window: u64,
-    /// How long one heartbeat entitles this member to keep its lines, counted from when its write was requested. See
-    /// the crate's documentation.
+    /// How long this member may keep serving its DNS lines on the strength of one heartbeat TXT record, counted from
+    /// when it requested the write of that record. See the crate's documentation.
     pub(crate) lease: u64,
 }
 
@@ -323,8 +323,8 @@ impl Times {
     }
 
     /// How long after losing the quorum a member starts to publish its heartbeat TXT records. This never exceeds the
-    /// delay after which sites may take over each other's DNS lines, because they could otherwise mistake a live member
-    /// for a dead one.
+    /// delay after which sites may take over each other's ISP lines. Otherwise other sites could mistake a live member
+    /// that has not published yet for a dead one.
     pub(crate) fn announce_delay(&self) -> u64 {
         self.quorum_delay.min(self.interval)
     }

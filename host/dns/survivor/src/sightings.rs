@@ -47,7 +47,7 @@ struct Sighting {
 #[derive(Debug, Default)]
 pub(crate) struct Sightings {
     sites: BTreeMap<SiteName, Sighting>,
-    /// Since when this member has been reading the heartbeats in the zone without a gap.
+    /// Since when this member has been reading the sites' heartbeat TXT records in the zone without interruption.
     since_ms: Option<u64>,
     /// When the last successful read of the zone was requested. `answered_ms` is when it was answered.
     pub(crate) asked_ms: Option<u64>,
@@ -70,7 +70,8 @@ impl Sightings {
         seen.map(|(site, it)| (site.clone(), it.seen_seq)).collect()
     }
 
-    /// Restarts the timers that declare other sites dead, because their heartbeats may have changed unseen.
+    /// Restarts the timers after which another site with an unchanged heartbeat TXT record counts as dead, because this
+    /// member may have missed changes of those records.
     pub(crate) fn interrupt(&mut self) {
         self.since_ms = None;
     }
@@ -87,8 +88,9 @@ impl Sightings {
         }
     }
 
-    /// Records the other sites' heartbeats from a read of the zone. Unconfigured sites are ignored. `echo` is a recent
-    /// sequence number of this member: a heartbeat whose writer has not seen it is ignored as a possible replay.
+    /// Records the other sites' heartbeat TXT records from a read of the zone. Sites that are not configured are
+    /// ignored. `echo` is a recent sequence number of this member's own heartbeat. If another site's heartbeat does not
+    /// show that the site has seen that number, the heartbeat is ignored as a possible replay.
     pub(crate) fn observe(
         &mut self,
         key: &ClusterKey,
@@ -101,8 +103,8 @@ impl Sightings {
         let place = plan.sites().position(|site| site == me);
         let echoes = |value: &Value| {
             let seen = place.and_then(|at| value.saw.get(at));
-            // Skip the replay check for a site with a different configuration, because its list of acknowledged
-            // heartbeats (`saw`) cannot be interpreted.
+            // Each heartbeat lists the heartbeats that its writer has seen (`saw`), which reveals the replay of an old
+            // one. Skip that check for a site with a different configuration, because its list cannot be interpreted.
             let told = seen.filter(|_| value.plan == plan_mark);
             echo.is_none_or(|needed| told.is_none_or(|&seen| seen >= needed))
         };
@@ -123,8 +125,9 @@ impl Sightings {
             let known = sighting.seen_seq;
             let any = self.flaws.has(Flaw::TakesReplaysForChanges);
             if value.seq > known && !any && !echoes(&value) {
-                // This heartbeat was rejected as a possible replay. Clear its cached text so that the next read checks
-                // it again, because the freshness requirement may be lower by then.
+                // This heartbeat was rejected as a possible replay, because it does not acknowledge a recent enough
+                // heartbeat of this site. Clear its cached text so that the next read of the zone checks it again,
+                // because an older acknowledgement may suffice by then.
                 sighting.text.clear();
                 continue;
             }
@@ -133,7 +136,8 @@ impl Sightings {
                 sighting.seen_seq = value.seq;
                 sighting.value = Some(value);
                 sighting.changed_ms = Some(now_ms);
-                // A heartbeat that the very first read finds may be old, so it does not count as a renewal.
+                // A heartbeat found by this member's very first read of the zone may be old, so it does not show that
+                // the site is still renewing its heartbeat.
                 sighting.moved = !begins;
             }
         }

@@ -1,4 +1,5 @@
-//! The client subnets (EDNS Client Subnet) that stand for the clients of each line in queries.
+//! Chooses an EDNS Client Subnet for each ISP line, so that a verification query is answered as if it came from a
+//! client on that line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};

@@ -24,8 +24,8 @@ pub(crate) struct Exchange<'a> {
     pub(crate) reply: Result<Reply, Message>,
 }
 
-/// The address families and lines to query for a name. In each family that has desired or existing records, these are
-/// all lines that may have their own answers. Lines whose record sets were deleted are queried too.
+/// The pairs of address family and ISP line to query when verifying a name. For each family that has desired or
+/// existing records, every line that may get its own answer is queried. So are lines whose record sets were deleted.
 pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family, LineCode)> {
     let mut lines = BTreeSet::new();
     for family in Family::ALL {

@@ -267,7 +267,8 @@ mod tests {
         }
         let expired = servers_of("a.expired.cn").await;
         assert!(matches!(expired, Err(Problem::Unserved(why)) if why.starts_with("cn does not")));
-        // This resolver does not know `org` either, so its answer proves nothing about the zone.
+        // The test's resolver does not know the parent domain `org` either, so its negative answer does not prove that
+        // `shop.org` is missing.
         assert!(matches!(servers_of("shop.org").await, Err(Problem::Unknown(_))));
     }
 }

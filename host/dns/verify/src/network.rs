@@ -166,8 +166,8 @@ impl NameServers for Network {
         if setup.is_signed {
             found.problems.extend(self.members.misdated(setup.zone, &found.servers).await);
         }
-        // Do not check the public DS record if the operator has named the zone's servers: the zone may be a private
-        // view of a zone that is signed in public.
+        // Do not check the public DS record if the operator has configured which name servers serve the zone. The zone
+        // may then be an unsigned private version (split horizon) of a zone whose public version is signed.
         let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
         if !setup.is_signed && (is_public || configured.is_some()) {
             match broken_chain(&resolvers, setup, &found.servers).await {

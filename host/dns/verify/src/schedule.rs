@@ -60,11 +60,12 @@ struct Difference {
     reported: Option<Finding>,
 }
 
-/// Names to verify now.
+/// The domain names whose answers at the name servers are due to be verified now.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Batch {
     pub names: BTreeSet<DomainName>,
-    /// Whether the names have changed recently, or were not right at their last verification.
+    /// Whether the records of these names have changed recently, or the name servers answered wrongly for them at the
+    /// last verification.
     pub is_urgent: bool,
 }
 
@@ -131,8 +132,8 @@ impl Schedule {
         })
     }
 
-    /// Delays the urgent or the routine batches of names to verify until `turn`, the time at which the query rate limit
-    /// allows them.
+    /// Postpones the next batch of names to verify until `turn`, the time at which the query rate limit allows it.
+    /// `is_urgent` selects whether the urgent or the routine queue waits.
     pub fn wait_until(&mut self, turn: Instant, is_urgent: bool) {
         self.queues[usize::from(is_urgent)].turn = Some(turn);
     }

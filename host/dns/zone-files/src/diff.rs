@@ -20,8 +20,8 @@ pub struct ZoneDiff {
     pub changes: Vec<SetDiff>,
     /// How many record sets change, and how.
     pub counts: DiffCounts,
-    /// The total against which deletions are compared for the mass-deletion warning: the number of record sets before
-    /// the change, counting only ISP lines that lose a set.
+    /// The number of record sets before the change, counted only on those ISP lines that lose a set. The mass-deletion
+    /// warning compares the number of deletions with this total.
     #[serde(skip)]
     exposed: usize,
 }

@@ -86,7 +86,7 @@ pub struct ImportReport {
     /// A warning, present if the import deletes most record sets of the ISP lines that it affects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<Message>,
-    /// The entries and details of the file that are left out, because desired records have no place for them.
+    /// The file's entries, or parts of entries, that are not imported because Portolan's records cannot represent them.
     pub left_out: Vec<ImportNote>,
     /// Notes on entries whose meaning changes in the import, or may not be the intended one.
     pub notes: Vec<ImportNote>,

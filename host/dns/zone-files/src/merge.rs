@@ -12,8 +12,8 @@ use crate::{DesiredSet, ZoneSets};
 #[derive(Debug)]
 pub(crate) struct Merged {
     pub(crate) sets: ZoneSets,
-    /// The record sets that stay as they are, because an entry of the file that could not be imported may belong to
-    /// them.
+    /// The existing record sets that the import leaves unchanged, because a file entry that could not be imported may
+    /// belong to one of these sets.
     pub(crate) kept: Vec<RecordKey>,
 }
 

@@ -20,8 +20,8 @@ pub const PREFIX: &str = "audit/";
 /// The id suffix of audit entries for refused requests. Entries with each suffix have their own retention quota, so
 /// that a read-only client cannot push real changes out of the audit log with its refused requests.
 pub(crate) const REFUSED: &str = "-refused";
-/// Appended to the id of an audit entry that records a read of many keys or records. The audit log limits the entries
-/// of each suffix separately, so these cannot push out other entries.
+/// The id suffix of audit entries that record a read of many keys or records. The audit log has a separate retention
+/// limit for each suffix, so these entries cannot push out others.
 pub(crate) const EXPORT: &str = "-export";
 /// The id suffix of audit entries for downloads of backups and passwords, which have their own retention quota.
 pub(crate) const DOWNLOAD: &str = "-download";

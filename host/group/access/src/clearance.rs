@@ -20,8 +20,8 @@ use crate::error::LoginError;
 use crate::identity::{Identity, IdentityKind, Refusal};
 use crate::scope::{Scope, Verb};
 
-/// How long after the leader's last message a member trusts its cached tokens for writes. A longer election timeout
-/// takes precedence.
+/// How long after the leader's last message a member still authorizes writes from its cached tokens. If the election
+/// timeout is longer, that applies instead.
 const TRUSTED_FOR: Duration = Duration::from_secs(5);
 /// How long a write waits for a leader when none was heard recently, and the polling interval of that wait.
 const LEADER_WAIT: Duration = Duration::from_secs(5);

@@ -30,7 +30,7 @@ pub(crate) struct Holder {
 
 impl Document for Holder {}
 
-/// What proves who a client is.
+/// What a client presents to prove its identity: a token or a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Credential {

@@ -38,7 +38,7 @@ pub struct Identity {
     /// The revision of the client's token document, which distinguishes it from a later token of the same name. Zero if
     /// it has no document.
     pub(crate) since: Revision,
-    /// The revision of the role's document. `None` for a built-in role.
+    /// The revision of the stored definition of the client's role. `None` for a built-in role.
     pub(crate) role_since: Option<Revision>,
 }
 

@@ -79,8 +79,8 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-/// A reservation of memory, released on drop. It holds the budget, the share of the budget that it was taken from, and
-/// its size in KiB.
+/// A reservation of memory, released on drop. Its fields are the memory budget, the part of that budget (by kind of
+/// use) from which it was taken, and the reserved size in KiB.
 #[derive(Debug)]
 struct Taken(Arc<Budget>, MemoryUse, u32);
 

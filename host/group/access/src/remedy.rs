@@ -29,8 +29,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // Every role except that of a dyndns router may use this route. So the hint tells the user to create a token
-        // with the least privileged such role, `metrics`.
+        // Every role may use this route, except the role for dyndns routers. So the hint tells the user to create a
+        // token with the role `metrics`, the least privileged of those that may.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }

@@ -41,8 +41,8 @@ impl PendingUses {
         }
     }
 
-    /// Writes the queued uses to the store, and never returns. A use that cannot be written is dropped, because a later
-    /// use will be recorded.
+    /// Keeps writing the queued times of last use of API tokens to the store, and never returns. A time that cannot be
+    /// written is dropped, because a later use of the token will be recorded.
     pub(crate) async fn write(&self, documents: &Documents) {
         loop {
             self.noted.notified().await;

@@ -133,7 +133,8 @@ impl Backups {
         self.options.send_if_modified(|present| std::mem::replace(present, options) != *present);
     }
 
-    /// Writes backups until `stop`, while this member has a directory for them.
+    /// Writes automatic backups until `stop` is cancelled, but only while this member has a backup directory
+    /// configured.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut changes = self.options.subscribe();
         while !stop.is_cancelled() {

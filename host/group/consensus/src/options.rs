@@ -136,8 +136,9 @@ impl RaftOptions {
             max_in_snapshot_log_to_keep: self.log_keep,
             // Purge old Raft log entries in batches, because each purge itself writes a record to the log.
             purge_batch_size: 256.min(self.snapshot_after),
-            // A snapshot is made every `snapshot_after` entries, so it can be that far behind the log. The lag that
-            // triggers sending one must be larger, or a member that has just installed it would be sent another.
+            // A snapshot is made every `snapshot_after` entries, so it can be that many entries behind the log. The
+            // replication lag at which a follower is sent a snapshot must be larger than that, or a follower that has
+            // just installed one would be sent another.
             replication_lag_threshold: self.snapshot_after + self.log_keep + 1_000,
             // Keep the backoff short, so that a returning member is noticed in less than a second.
             backoff: "50ms 100ms 200ms ...500ms".into(),
@@ -146,8 +147,8 @@ impl RaftOptions {
             // Elections are enabled later, once the membership is known to include this data directory (start.rs,
             // observe.rs).
             enable_elect: false,
-            // A restarted leader must be elected again. It has lost its latest commit index, so it would serve reads
-            // without entries that it has acknowledged.
+            // A leader that restarts must win a new election instead of resuming as leader. It has forgotten its latest
+            // commit index, so its reads could miss writes that it has already acknowledged.
             enable_leader_restore: Some(false),
             // Allow a follower's log to shrink, so that the leader sends the missing entries again to a member whose
             // disk lost the end of its log.

@@ -15,7 +15,7 @@ pub enum KeyringError {
     #[error("the key is being rotated already; `portolan key status` shows what that waits for")]
     #[message("key-rotation-in-progress")]
     InProgress,
-    /// A member that the rotation should not wait for is not in the group.
+    /// The operator has asked the key rotation not to wait for a member, but that member is not in the group.
     #[error("member {0} is not in the group; `portolan member list` shows its members")]
     #[message("key-not-a-member", id)]
     NotAMember(MemberId),

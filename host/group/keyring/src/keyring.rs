@@ -197,7 +197,8 @@ impl Keyring {
                 tracing::error!(lost = ?plan.keys, left = ?key.ids(), "no member has a key of the cluster any more");
                 plan.forget(key.ids());
             }
-            // Wait: this member has just become the leader, and has not fetched all keys yet.
+            // Do not generate a new cluster key yet: this member has just become the leader, and has not fetched all
+            // existing keys.
             Next::Draw if key.ids() != plan.keys => return Ok(()),
             Next::Draw => {
                 let new = ClusterKey::random();
@@ -223,8 +224,8 @@ impl Keyring {
 
     /// Re-encrypts the secrets that older keys have sealed. Returns whether the older keys can be dropped.
     async fn renew(&self, key: &ClusterKey, by_all: bool) -> Result<bool, KeyringError> {
-        // Wait for `keep_old_ms`, because a request may still store a secret that it sealed before its member switched
-        // keys.
+        // Wait for `keep_old_ms` before dropping the older keys. A running request may still store a secret that it
+        // encrypted before its member switched to the new key.
         let is_settled = by_all && {
             let since = *self.switched.lock().get_or_insert_with(Instant::now);
             since.elapsed() >= Duration::from_millis(self.options.keep_old_ms)

@@ -35,7 +35,7 @@ pub(crate) struct KeyPlan {
 
 impl Document for KeyPlan {}
 
-/// A rotation in progress.
+/// A rotation of the cluster key that is in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rotation {
     /// When the rotation was requested. Milliseconds since 1970.

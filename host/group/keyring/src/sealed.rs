@@ -30,7 +30,7 @@ pub struct SealedDocuments {
 type Visit = fn(&str, &[u8], &mut Secrets<'_>) -> Result<Option<Bytes>, DocumentError>;
 
 impl SealedDocuments {
-    /// The description for documents of the type `D`.
+    /// Describes where documents of the type `D` are stored, and how to reach the encrypted secrets in them.
     pub const fn of<D: Sealed>() -> Self {
         Self { space: D::SPACE, prefix: D::PREFIX, visit: visit::<D> }
     }

@@ -107,8 +107,8 @@ impl Kv {
         }
     }
 
-    /// Gives each stored lease a deadline, and returns the revision that was read. Deadlines that are already known are
-    /// kept.
+    /// Reads all leases from the store and gives each an expiry deadline, keeping the deadlines that are already known.
+    /// Returns the store revision that was read.
     async fn read_all(&self, deadlines: &mut Deadlines) -> Result<Revision, KvError> {
         let state = self.member.state(Consistency::Linearizable).await?;
         let known = std::mem::take(deadlines).of;

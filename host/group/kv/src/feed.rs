@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::batch::Batch;
 use crate::error::KvError;
 
-/// How much each watcher adds to the pause between two batches.
+/// Key changes are sent to watchers in batches. The pause between two batches grows by this much for each watcher.
 const PAUSE_PER_WATCHER: Duration = Duration::from_micros(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// A batch with this many bytes of values is sent without waiting for the pause between batches.

@@ -8,7 +8,8 @@ use crate::error::KvError;
 use crate::kv::Kv;
 use crate::lease::{GRANTED, Lease, LeaseId, lease_of};
 
-/// How many keys of a lease are deleted at one revision. With keys of 4 KiB, they fit into a transaction.
+/// How many keys of an ended lease are deleted in one transaction. This many fit into a transaction even if each key is
+/// 4 KiB long.
 const SWEPT_AT_ONCE: usize = 256;
 
 impl Kv {
@@ -99,8 +100,8 @@ impl Kv {
                 return Ok(());
             }
             match self.member.txn(sweep(&state, id)).await {
-                // Retry if one of the lease's keys was written meanwhile. That write has detached the key from the
-                // lease, so the loop terminates.
+                // Retry if one of the lease's keys was written meanwhile. Each such write detaches a key from the
+                // lease, so the retries cannot go on forever.
                 Ok(_) | Err(StoreError::GuardFailed { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -108,8 +109,8 @@ impl Kv {
     }
 }
 
-/// The transaction that deletes the next keys of an ended lease. With the last keys, it also deletes the lease's last
-/// record.
+/// Builds the transaction that deletes the next batch of keys of a lease that has ended. With the last batch, it also
+/// deletes the record of the lease's renewal, which is all that is left of the lease.
 fn sweep(state: &State, id: LeaseId) -> Txn {
     let prefix = id.keys();
     let mut listed = state.range(Space::System, &prefix, "");

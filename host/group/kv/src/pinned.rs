@@ -33,8 +33,9 @@ impl Pinned {
         });
         let mut all = self.0.lock();
         all.insert(revision, (state, AbortOnDropHandle::new(expiry)));
-        // Evict the middle snapshot. The oldest may belong to a long export that is still paging, and would otherwise
-        // be pushed out by clients that each read only a first page.
+        // If too many snapshots are kept for paged listings, evict the one with the middle revision. The oldest may
+        // belong to a long export that is still paging, and must not be pushed out by clients that each read only a
+        // first page.
         if all.len() > MOST
             && let Some(middle) = all.keys().nth(MOST / 2).copied()
         {

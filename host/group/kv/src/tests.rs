@@ -21,7 +21,8 @@ async fn start() -> (Arc<Kv>, TempDir) {
     (Kv::new(member, &Registry::new()).unwrap(), data)
 }
 
-/// A second service on the same store without the caches of `kv`, as another member would have.
+/// Creates a second KV service that uses the same store as `kv` but has its own caches, like the service of another
+/// member.
 fn elsewhere(kv: &Kv) -> Arc<Kv> {
     Kv::new(kv.member.clone(), &Registry::new()).unwrap()
 }

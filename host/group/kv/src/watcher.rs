@@ -33,8 +33,8 @@ pub struct Watcher {
     queue: VecDeque<Piece>,
     /// A progress update to deliver before the queued changes.
     progress: Option<Position>,
-    /// A reader of the store's past changes, and the revision up to which it is used. After that, the watcher uses the
-    /// reader that all watchers share.
+    /// A reader of the store's past changes with which this watcher catches up, and the revision at which it has caught
+    /// up. From there on, the watcher uses the reader that all watchers share.
     past: Option<(Watch, Revision)>,
     last_update: Instant,
     recent: watch::Receiver<RecentBatches>,

@@ -128,8 +128,9 @@ impl Leaf {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.splice(at..at + 1, Some(new));
         self.replaced += 1;
-        // Choose a new reference row for compression once half of the rows were replaced. Neighbouring documents tend
-        // to change their shape together, and an old reference row would compress them badly.
+        // Rows in a leaf are compressed against one reference row. Choose a new one once half of the rows were
+        // replaced: neighbouring documents tend to change their structure together, and the old reference row would
+        // compress them badly.
         if self.sample.compresses() && self.replaced > self.len() / 2 {
             *self = self.part(0..self.len(), at);
         }

@@ -17,8 +17,8 @@ pub(crate) fn head(text: &[u8]) -> u64 {
 /// Sorts rows by their keys. Rows with the same key keep their order.
 pub fn sort_rows<T>(rows: &mut [(Arc<str>, T)]) {
     let common = rows.iter().map(|(key, _)| shared(key, &rows[0].0)).min().unwrap_or(0);
-    // Presort by the eight bytes after the keys' common prefix. Unless many keys are equal in those bytes, the full
-    // sort has nothing left to do.
+    // First sort by the eight bytes that follow the keys' common prefix, which is fast. The full sort afterwards has
+    // almost nothing to do, unless many keys are equal in those bytes.
     rows.sort_by_cached_key(|(key, _)| head(&key.as_bytes()[common..]));
     rows.sort_by(|one, other| one.0.cmp(&other.0));
 }

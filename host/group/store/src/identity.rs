@@ -85,7 +85,8 @@ drawn! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
     number: u64,
-    /// A random number chosen at the start. It tells apart two copies of one directory that reach the same boot number.
+    /// A random number chosen when the daemon starts. It tells apart two copies of one data directory that have been
+    /// started the same number of times.
     token: u64,
 }
 

@@ -14,7 +14,8 @@ pub enum Owner {
     Daemon,
 }
 
-/// The size of the live data by owner: keys, values and their overhead, in bytes.
+/// The size of the store's live data in bytes (keys, values and their overhead), split into the users' data and the
+/// daemon's own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LiveBytes {
     /// The bytes of rows that belong to [`Owner::Users`].

@@ -11,8 +11,9 @@ use crate::raft::{Entry, Payload};
 use crate::types::{Event, Op, Record, Revision, Space};
 use crate::watch::{MAX_BYTES, MAX_EVENTS};
 
-/// The maximum length of the list of operations that changed no key. After a restart, the history for watches can be
-/// rebuilt from the log only as far back as this list reaches, so dropping old items shortens that history.
+/// The maximum length of the list of operations that changed no key. After a restart, the change history for watches is
+/// rebuilt from the Raft log, and this list says which logged operations to skip. So dropping old items from the list
+/// shortens the history that can be rebuilt.
 const MAX_VOID: usize = 2_048;
 /// The most bytes of the log that are read at a start to rebuild the watch history.
 const MAX_READ: u64 = 2 * MAX_BYTES as u64;

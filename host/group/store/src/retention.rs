@@ -23,8 +23,8 @@ impl LogRetention {
         *self.0.lock() = Some(Instant::now());
     }
 
-    /// Whether the log must be kept for a snapshot transfer. A log that is larger than the live data is not kept,
-    /// because another snapshot would be smaller.
+    /// Whether the Raft log must be kept so that a member receiving a snapshot can catch up from it afterwards. A log
+    /// larger than the live data is not kept, because sending a new snapshot would take fewer bytes.
     pub(crate) fn is_needed(&self, log_bytes: u64, live_bytes: u64) -> bool {
         let renewed = *self.0.lock();
         renewed.is_some_and(|at| at.elapsed() < KEPT_FOR) && log_bytes < live_bytes

@@ -207,8 +207,8 @@ impl State {
         });
     }
 
-    /// Writes a row, and returns the revision at which the key was created. Unless `created` is given, an existing key
-    /// keeps that revision.
+    /// Writes a row, and returns the key's creation revision. If `created` is given, it becomes the creation revision;
+    /// otherwise an existing key keeps the one that it has.
     fn put(
         &mut self,
         space: Space,

@@ -77,7 +77,7 @@ impl Store {
         self.state.read().live_bytes()
     }
 
-    /// The size of the live data in bytes, by owner.
+    /// The size of the live data in bytes, split into the users' data and the daemon's own.
     pub fn live(&self) -> LiveBytes {
         self.state.read().live()
     }

@@ -47,8 +47,8 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     }
 }
 
-/// When a backup is restored with `mode` set to watch-only, makes its site resources and hooks watch-only, so that the
-/// new group neither moves nor calls them.
+/// When a backup is restored with `mode` set to watch-only, makes its site resources (such as databases) and hooks
+/// watch-only, so that the restored Raft group neither moves those resources nor calls those hooks.
 pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     if mode == Mode::Watch {
         restoration.update(SPACE, SealedResource::KEYS, |it: &mut SealedResource| {
@@ -121,8 +121,9 @@ async fn delete<D: NamedDocument>(
     store.documents.change(key, &Message::verbatim(name), if_match, delete).await
 }
 
-/// Checks that a named site exists, so that a misspelling is found at once and not during an outage. When files are
-/// applied, they are checked against their own sites instead.
+/// Checks that a named site exists, so that a misspelling is found at once and not during an outage. The check is
+/// skipped while desired-state files are applied, because site names are then checked against the sites that those
+/// files define.
 async fn check_site(sites: &Sites, at: &str, site: Option<&str>) -> Result<(), SitesError> {
     let Some(site) = site.filter(|_| !sites.takes_files) else {
         return Ok(());

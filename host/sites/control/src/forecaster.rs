@@ -20,8 +20,8 @@ use crate::resources::{Fleet, states};
 use crate::witness::{Hearing, Witness};
 use crate::{group_evidence, listeners, quorum};
 
-/// The topic on which members ask the leader for a forecast. Only the leader knows the last probes, the providers'
-/// quotas and which members answer.
+/// The topic on which members ask the leader to predict the effects of a site's loss or move. Only the leader knows the
+/// latest probe results, the providers' quotas and which members answer.
 pub(crate) const TOPIC: &str = "sites.forecast";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
@@ -117,8 +117,8 @@ impl Forecaster {
         let site = &find(&sites, &scenario.site)?.name;
         let to = scenario.to.as_ref().map(|to| find(&sites, to)).transpose();
         let to = to.map_err(|error| SitesError::invalid("to", error.to_message()))?;
-        // A site that is up can take over even if some of its services fail their checks. Those failures are risks in
-        // the forecast, which an operator may accept.
+        // A site that is up can take over even if some of its services fail their checks. Those failures are reported
+        // as risks of the evacuation, which an operator may accept.
         let can_take_over = |it: &SiteView| it.is_healthy || it.is_up_itself;
         if !sites.iter().any(|it| can_take_over(it) && it.name != *site) {
             return Err(SitesError::Conflict(message!(
@@ -136,7 +136,7 @@ impl Forecaster {
         }
     }
 
-    /// The leader's forecast of one site's loss, evacuation or return.
+    /// Gets from the leader a prediction of what happens if one site is lost, evacuated or returned to service.
     pub(crate) async fn one(
         &self,
         scenario: &Scenario,
@@ -162,7 +162,7 @@ impl Forecaster {
         })
     }
 
-    /// Answers another member's request for a forecast.
+    /// Answers another member's request to predict what happens if a site is lost, evacuated or returned to service.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let answer: Answer = match serde_json::from_slice(question) {
             Ok((scenario, asks_providers)) => {
@@ -267,8 +267,8 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // A member's DNS and Sentinel ports must be tested by another member. If only one member is outside the
-            // site in question, let the members at that site test it.
+            // A member's DNS and Sentinel ports must be tested by a different member. The members outside the
+            // forecast's site normally test each other. If there is only one of them, the members at that site test it.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);

@@ -19,9 +19,9 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// Returns a reachability test for each HTTP hook that this scenario would call. A site's loss includes the hooks for
-/// evacuations as well as those for losses. Hooks that are health checks are included in every scenario except a site's
-/// return.
+/// Returns a reachability test for each HTTP hook that would be called in this scenario (such as a site's loss,
+/// evacuation or return). For a loss, that includes the evacuation hooks as well as the loss hooks. Hooks that act as
+/// health checks are included in every scenario except a return.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],
     scenario: &Scenario,

@@ -29,7 +29,8 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::gauges::Gauges;
 use crate::sites::Sites;
 
-/// How long running handovers may take to end when this member stops leading. The next leader finishes the rest.
+/// How long running handovers of database masters may take to finish when this member stops being the Raft leader. The
+/// next leader completes any that are left.
 const WIND_UP: Duration = Duration::from_secs(2);
 /// The pause after an error.
 const RETRY: Duration = Duration::from_secs(1);

@@ -52,8 +52,8 @@ pub(crate) fn name_server(owner: Option<MemberId>, address: String, zone: &str) 
     }
 }
 
-/// The evidence that clients of replica sets could still ask a Sentinel port for their masters. `None` if no member has
-/// a Sentinel port.
+/// Reports whether, after a site's loss, clients of replica sets could still reach some member's Sentinel port to find
+/// their masters. `None` if no member has a Sentinel port.
 pub(crate) fn discovery(
     all: &BTreeMap<MemberId, Listeners>,
     lost: &BTreeSet<MemberId>,

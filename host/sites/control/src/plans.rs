@@ -32,7 +32,7 @@ pub struct Plans {
 /// A site's evacuation or return plan that is not stored yet.
 pub(crate) struct PlanDraft {
     pub(crate) progress: Progress,
-    /// The revision of the sites' state that the draft is based on.
+    /// The revision of the stored state shared by all sites, as it was read when this draft of a move plan was made.
     read: Revision,
     /// The site move plan that this draft undoes, if any.
     undone: Option<Plan>,
@@ -213,8 +213,8 @@ impl Plans {
         phases.insert(Phase::Verify);
         let mut hooks = all_hooks(&self.store).await?;
         if let (Direction::Evacuate, Some(out)) = (direction, out) {
-            // Leave out the hooks of phases that an earlier evacuation has already run and that were not undone since,
-            // so that nothing is moved twice.
+            // An earlier evacuation of this site may already have run some phases. Leave out the hooks of those phases,
+            // unless a phase was undone since, so that nothing is moved twice.
             let returned = opposed.as_ref().map(begun_phases).unwrap_or_default();
             hooks.retain(|it| {
                 it.phase == Phase::Verify

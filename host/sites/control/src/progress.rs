@@ -53,8 +53,8 @@ pub(crate) enum StepEnd {
     Passed(Message),
 }
 
-/// An evacuation or return plan, together with the global record of which site is evacuated and which plan is open.
-/// Both are updated together.
+/// A plan that evacuates a site or returns it to service, together with the group-wide record of which site is
+/// evacuated and which plan is unfinished. Both are updated together.
 pub(crate) struct Progress {
     pub(crate) state: SitesState,
     pub(crate) plan: Plan,

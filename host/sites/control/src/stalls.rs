@@ -78,8 +78,9 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
 /// Returns the longest write downtime of any shard during an evacuation or return, and whether any member measured from
 /// the start.
 ///
-/// Each voter reports the longest downtime that it saw. The lowest complete report is used, because a voter's own
-/// network trouble can inflate its figure. Voters at the evacuated site are asked only if there are no others.
+/// Each voter reports the longest downtime that it saw. Among the voters that measured from the start, the lowest
+/// figure is used, because a voter's own network trouble can inflate its figure. Voters at the evacuated site are asked
+/// only if there are no others.
 pub(crate) async fn longest(
     sites: &Sites,
     plan: &Plan,

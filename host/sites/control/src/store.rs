@@ -14,8 +14,8 @@ use crate::progress::{Progress, SitesState};
 
 pub(crate) const SPACE: Space = Space::System;
 const PREFIX: &str = "sites/";
-/// The key of the sites' shared state. It is written with every change of any site move plan, so its revision guards
-/// all plans.
+/// The store key of the state that all sites share. Every change of an evacuation or return plan also writes this key,
+/// so checking its revision detects a concurrent change of any plan.
 const STATE: &str = "sites/state";
 pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
@@ -103,7 +103,8 @@ impl SiteStore {
         all.into_iter().map(|(name, stored)| Ok((name, stored?))).collect()
     }
 
-    /// Whether all members can read the evidence in forecasts and reports, so that it may be stored.
+    /// Whether every member's release can read the results of failover precondition checks (the evidence) in site
+    /// forecasts and reports. Only then may those results be stored.
     pub(crate) fn keeps_evidence(&self) -> bool {
         self.member.has_feature(Feature::Evidence)
     }

@@ -24,10 +24,12 @@ use crate::store::SiteStore;
 pub(crate) const TOPIC: &str = "sites.trials";
 /// The topic on which one member tests that it reaches another. The request is empty.
 pub(crate) const PING: &str = "sites.ping";
-/// How long a member may take to answer a request to run a forecast's tests. It is longer than any such test takes.
+/// How long another member may take to run the failover readiness tests that are requested from it, and to answer. It
+/// is longer than any such test takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
-/// How long a site resource's plugin, or an operator's check hook, may take in a forecast's test.
+/// The timeout for calling a site resource's plugin, or an operator's check hook, while testing whether a site could
+/// fail over.
 const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
 /// The minimum time between two tests of the same DNS provider or hook. Within it, even an explicit request gets the
 /// cached result.
@@ -74,7 +76,7 @@ struct Question {
     effort: Effort,
 }
 
-/// A member's answer to a request to run a forecast's tests.
+/// A member's answer to a request to test the preconditions of a site failover.
 #[derive(Default, Serialize, Deserialize)]
 struct Testimony {
     /// The member's test results, in the order of the requested tests.
@@ -83,7 +85,8 @@ struct Testimony {
     listeners: Listeners,
 }
 
-/// The combined answers of all members that were asked to run a forecast's tests.
+/// The combined results from all members that were asked to test the preconditions for a site's failover or planned
+/// move.
 pub(crate) struct Hearing {
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) unknowable: Vec<Message>,
@@ -183,12 +186,14 @@ impl Witness {
         serde_json::from_slice(&answer.await.ok()?).ok()
     }
 
-    /// Answers another member's request to run a forecast's tests.
+    /// Handles another member's request to run live tests of the preconditions for a site failover, and returns the
+    /// encoded results.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let Ok(question) = serde_json::from_slice::<Question>(question) else {
             return Vec::new();
         };
-        // Catch up with the leader first: the requested tests may refer to documents that it has just stored.
+        // Catch up with the leader first: the requested tests may refer to documents that the leader has only just
+        // stored.
         if !question.trials.is_empty() && self.store.member.state(Linearizable).await.is_err() {
             return Vec::new();
         }

@@ -43,8 +43,8 @@ impl AddressBook {
         self.site_of(text).is_some_and(|it| is_same_site(it, site))
     }
 
-    /// Returns a warning for the forecast if `subject`, which is supposed to be outside `site`, has an `address` that
-    /// belongs to `site`. It might then be lost with that site. `localhost` is ignored, because every machine has it.
+    /// Returns a warning if `subject` is assumed to be outside `site` although its `address` belongs to `site`. If the
+    /// site is lost, `subject` might then be lost too. `localhost` is ignored, because every machine has it.
     pub fn contradiction(
         &self,
         subject: &Message,

@@ -1,7 +1,8 @@
 //! What the recovery from a site's loss depends on, and the evidence for it.
 //!
-//! A forecast lists each [`Need`] with the [`Trial`] that would prove it. Members run the trials, and their
-//! [`Finding`]s turn each need into a [`Dependency`]. A need that no member has tried is unproven.
+//! The forecast of a site's loss lists each precondition for recovery (a [`Need`]) with the test (a [`Trial`]) that
+//! would prove it. Members run the tests, and a precondition together with their results ([`Finding`]s) becomes a
+//! [`Dependency`]. A precondition that no member has tested is unproven.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +21,14 @@ pub struct Dependency {
     pub kind: DependencyKind,
     /// The shard, site, provider, record or hook that the dependency is about.
     pub subject: Message,
-    /// Whether the dependency holds.
+    /// Whether this precondition for failover is met, is not met, or has not been verified.
     pub state: Proof,
     /// The kind of evidence behind `state`. Left out if there is no evidence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
-    /// What was found, and what to do about it.
+    /// What the check of this precondition for failover has found, and what the operator should do about it.
     pub message: Message,
-    /// The members that have checked the dependency.
+    /// The members that have checked this precondition for failover.
     pub checked_by: BTreeSet<MemberId>,
     /// When the oldest of the members' checks was made, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,11 +42,11 @@ pub struct Dependency {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDependencyState")]
 pub enum Proof {
-    /// The dependency was checked, and does not hold.
+    /// This precondition for failover was checked, and does not hold.
     Failed,
     /// This precondition for failover has not been verified recently, so it may or may not hold.
     Unproven,
-    /// The dependency was checked recently, and holds.
+    /// This precondition for failover was checked recently, and is met.
     Proven,
 }
 
@@ -75,7 +76,7 @@ pub enum DependencyKind {
     Quorum,
     /// Everything that is configured to be at another site really is elsewhere, judging by its address.
     Placement,
-    /// Checks notice that the site is down.
+    /// A precondition for failover: the health checks notice that the site is down.
     Detection,
     /// A precondition for failover: a standby site is able to serve the application.
     Spare,
@@ -172,7 +173,8 @@ impl From<&Risk> for Dependency {
     }
 }
 
-/// The evidence that one part of Portolan, such as DNS steering or the clusters, contributes to a forecast.
+/// The checks of failover preconditions that one part of Portolan, such as DNS steering or the clusters, contributes to
+/// the prediction of what a site's loss or move would cause.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// The preconditions for failover that the leader has evaluated from its stored data, without a test.

@@ -66,7 +66,7 @@ pub struct Forecast {
     pub risks: Vec<Risk>,
     /// The ISP lines in DNS that move to other sites.
     pub lines: Vec<LineMove>,
-    /// The shards that get another master.
+    /// The shards whose master would change in the forecast scenario.
     pub masters: Vec<MasterMove>,
     /// The site resources that get another active instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -80,8 +80,8 @@ pub struct Forecast {
     /// Further things that the scenario depends on, but that Portolan cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknowable: Vec<Message>,
-    /// In the forecast of a site's loss: when the site was last evacuated without force, as far as the kept plans show.
-    /// Milliseconds since 1970.
+    /// Set only when a site's loss is predicted: when that site was last evacuated without `force`, according to the
+    /// evacuation plans that are still stored. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_evacuated_ms: Option<u64>,
 }
@@ -125,13 +125,14 @@ pub struct LineMove {
 }
 
 impl LineMove {
-    /// How long clients keep the old answer, as far as that is known.
+    /// How long clients keep getting the old DNS answer when the ISP line moves: the detection time, plus the
+    /// provider's delay if known, plus the TTL.
     pub fn old_answer_ms(&self) -> u64 {
         self.detection_ms + self.provider_ms.unwrap_or(0) + self.ttl_ms
     }
 }
 
-/// A shard that gets another master.
+/// A predicted change of a shard's master, caused by the loss or planned move of a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MasterMove {
     /// The shard's cluster, as `namespace/name`.
@@ -162,7 +163,8 @@ pub struct ResourceMove {
     pub resource: String,
     /// The instance that is active now.
     pub from: Instance,
-    /// The instance that takes over. After a loss, the resource's own manager may choose another.
+    /// The instance that takes over. If a site is lost, the software that manages the resource, such as Patroni, may
+    /// choose a different instance.
     pub to: Instance,
     /// Whether the instance that takes over may lack acknowledged writes.
     pub may_lose_data: bool,
@@ -187,7 +189,8 @@ pub struct QuorumForecast {
     pub election_ms: u64,
 }
 
-/// Something that a forecast expects not to recover from a site's loss, or not to move with the site.
+/// A predicted problem: something that would not recover if a site were lost, or would not move if the site were
+/// evacuated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteRisk")]
 pub struct Risk {
@@ -231,7 +234,8 @@ pub enum RiskKind {
     NoFailover,
     /// A shard would have a master afterwards, but that master would refuse writes.
     NoWrites,
-    /// A DNS service that should stay with a cluster's masters would be served from another site than they are at.
+    /// A DNS service that should be served from the same site as a cluster's masters would be served from a different
+    /// site.
     AwayFromData,
     /// The site or the replica that should take over is not fit to do so, a hook cannot be called, or a recovery
     /// objective is missed.

@@ -41,11 +41,13 @@ pub enum Occasion {
     Evacuate,
     /// The hook runs when an evacuated site returns to service.
     Return,
-    /// The hook runs once after the unplanned loss of a site, when the site's DNS lines (phase `traffic`) or its
-    /// masters (phase `data`) have moved away. `when` is `after`.
+    /// The hook runs once after the unplanned loss of a site: in the phase `traffic` once the site's ISP lines have
+    /// moved to other sites, or in the phase `data` once its database masters have. The hook's field `when` must be
+    /// `after`.
     Loss,
-    /// The hook is a readiness check. It is called with `GET` for each forecast of a site's loss or move, and a failure
-    /// is reported as a risk. In a plan, it runs `before` its configured phase.
+    /// The hook is a readiness check. It is called with `GET` whenever Portolan predicts the effects of a site's loss
+    /// or move, and a failure is reported as a risk. In a plan that moves the site, the hook runs before the phase that
+    /// it is configured for.
     Check,
 }
 
@@ -76,8 +78,8 @@ pub struct Hook {
     /// approval: a day if left out, and a week at most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// Whether Portolan may call the hook. Checks and approvals run in either mode. If a request leaves this out, the
-    /// mode is unchanged. Needs feature level 4.
+    /// Whether Portolan may call the hook (manage mode) or not (watch mode). Hooks that are checks or approvals run in
+    /// either mode. If a request leaves this out, the mode is unchanged. Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
 }

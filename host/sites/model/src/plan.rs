@@ -250,7 +250,7 @@ pub struct Stall {
     pub cluster: ClusterName,
     /// The shard's index in its cluster.
     pub shard: usize,
-    /// The length of the stall: from the order to stop the old master until the new one had taken over, or for as long
-    /// as probes found no master that accepts writes.
+    /// How long the shard accepted no writes. This is either the time from the order to stop the old master until the
+    /// new master had taken over, or the time during which probes found no master that accepts writes.
     pub duration_ms: u64,
 }

@@ -60,13 +60,14 @@ pub struct Followers {
 /// Selects the DNS services that move independently of the databases, or those that move with database masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Services {
-    /// The DNS services that move when the site's traffic moves, whatever the database masters do.
+    /// The DNS services that do not depend on where database masters are. They move as soon as the site's traffic is
+    /// moved.
     Independent,
     /// The services that follow a cluster's masters, or point to its nodes.
     Following,
 }
 
-/// The part of a forecast that is about DNS.
+/// The predicted effects on DNS of losing, evacuating or returning a site.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficForecast {
     /// The clusters whose nodes some DNS service points to.
@@ -80,7 +81,7 @@ pub struct TrafficForecast {
     pub evidence: Evidence,
 }
 
-/// The part of a forecast that is about clusters.
+/// The predicted effects on the database clusters of losing, evacuating or returning a site.
 #[derive(Debug, Clone, Default)]
 pub struct DataForecast {
     /// The shards that get another master.
@@ -126,8 +127,8 @@ pub trait Traffic: Send + Sync {
     /// The addresses of all sites.
     async fn addresses(&self) -> Result<AddressBook, SitesError>;
 
-    /// Runs a forecast's tests of health checks, or one test of a DNS provider, and returns a result for each. May be
-    /// called on any member.
+    /// Runs the tests on which the prediction of a site's loss or move relies: either several tests of health checks,
+    /// or one test of a DNS provider. Returns a result for each test. May be called on any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
     /// The tests that would prove that the sites to which these DNS lines move really serve the application.
@@ -136,7 +137,8 @@ pub trait Traffic: Send + Sync {
     /// How long resolvers may still cache an outdated answer that points to a site.
     async fn lingering(&self, site: &str) -> Result<Duration, SitesError>;
 
-    /// Takes the site out of service, or back into it, and returns once the new sites of its DNS lines are stored.
+    /// Takes the site out of service or returns it to service. Completes once the ISP lines that this affects have been
+    /// assigned to their new sites in the store.
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError>;
 
     /// Waits at most a few seconds until the DNS lines have moved and the name servers give the new answers. Returns
@@ -160,7 +162,8 @@ pub trait Traffic: Send + Sync {
     async fn follow(&self, sites: &DataSites) -> Result<(), SitesError>;
 }
 
-/// The interface through which sites use the database clusters.
+/// The interface through which the code that evacuates sites and predicts their loss queries and controls the database
+/// clusters.
 #[async_trait]
 pub trait Data: Send + Sync {
     /// A copy of this interface that reads and writes the store through the handle `member`.
@@ -186,8 +189,8 @@ pub trait Data: Send + Sync {
     /// Runs a forecast's tests of database nodes, and returns a result for each. May be called on any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
-    /// Probes the shards that have a node at the site, and reports each write stall repeatedly as it grows. May be
-    /// called on any member.
+    /// Probes the shards that have a node at the site. While a shard accepts no writes, reports that stall again and
+    /// again with its length so far. May be called on any member.
     async fn watch_writes(&self, scenario: &Scenario, note: &(dyn Fn(Stall) + Send + Sync));
 
     /// For an evacuation, hands the site's masters over without data loss and drains its nodes. For a return, undoes
@@ -212,9 +215,9 @@ pub trait Data: Send + Sync {
         since_ms: u64,
     ) -> Result<Vec<Message>, SitesError>;
 
-    /// Makes the failovers of these clusters prefer the sites of the services that follow them, and clears that
-    /// preference in all other clusters. Returns the sites of their masters. No node is contacted, and this is nearly
-    /// free while nothing changes.
+    /// Makes each of these database clusters prefer, in a failover, the sites of the DNS services that follow its
+    /// masters, and clears that preference in all other clusters. Returns the sites of each cluster's masters. No node
+    /// is contacted, and the call is nearly free while nothing changes.
     async fn follow(
         &self,
         followers: &BTreeMap<ClusterName, Followers>,

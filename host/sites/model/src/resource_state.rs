@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::names::is_same_site;
 use crate::resource::LossRule;
 
-/// A site resource counts as down once no instance has been active for this many milliseconds. A switchover by its own
-/// manager takes some seconds.
+/// A site resource (such as a database) counts as down once no instance has been active for this many milliseconds. The
+/// delay allows for a switchover by the database's own failover manager, which takes some seconds.
 const DOWN_AFTER_MS: u64 = 5_000;
 /// After Portolan has asked for a move, a site resource counts as down only once no instance has been active for this
 /// many milliseconds.
@@ -233,8 +233,8 @@ impl ResourceState {
         all
     }
 
-    /// Whether a move that Portolan has recently asked for is still in progress, so that no other instance has become
-    /// active yet.
+    /// Whether Portolan has recently asked to move this site resource to another instance, and the active instance has
+    /// not changed since.
     pub fn is_moving(&self, now_ms: u64) -> bool {
         self.moved_ms
             .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
@@ -352,8 +352,8 @@ impl ResourceState {
         })
     }
 
-    /// The alarm for any problem other than an outage. Unhealthy instances at an `evacuated` site are ignored, because
-    /// they may be switched off.
+    /// The alarm for any problem of a site resource (such as a database) other than an outage. Unhealthy instances at
+    /// the `evacuated` site are ignored, because they may be switched off.
     pub fn defect(&self, name: &str, evacuated: Option<&str>) -> Option<Alarm> {
         let is_expected = |it: &Instance| evacuated.is_some_and(|site| it.is_at(site));
         let sick = self.instances.iter().find(|it| !it.is_healthy && !is_expected(it));

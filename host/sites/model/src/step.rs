@@ -18,9 +18,10 @@ use crate::plan::{Direction, Order};
 pub enum Phase {
     /// The phase of a site's evacuation or return that moves the DNS lines between sites.
     Traffic,
-    /// The masters and the site resources move.
+    /// The phase of a site's evacuation or return that moves database masters and site resources (plugin-managed
+    /// databases and the like) between sites.
     Data,
-    /// The group's leadership leaves the site.
+    /// The Raft leadership is transferred to a member outside the site that is being evacuated.
     Leadership,
     /// The plan checks that names resolve and that shards accept writes.
     Verify,
@@ -33,7 +34,7 @@ pub enum Phase {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteStepKind")]
 pub enum StepKind {
-    /// Forecasts the site's move again, and stops the plan if the forecast finds a risk.
+    /// Predicts again the effects of the site's evacuation or return, and stops the plan if that finds a risk.
     Check,
     /// Moves the DNS lines to their new sites.
     MoveLines,

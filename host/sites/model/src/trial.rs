@@ -16,7 +16,8 @@ use crate::ports::ClusterName;
 pub enum Trial {
     /// Pings another member.
     Member(MemberId),
-    /// Connects to the server of a hook. No request is sent unless the hook is a check.
+    /// Tests the connection to a hook's HTTP server. A request is sent only if the hook is a check, which is meant to
+    /// be called when the loss or move of a site is predicted.
     Hook {
         /// The hook's name.
         name: String,
@@ -24,7 +25,7 @@ pub enum Trial {
         #[serde(default)]
         is_check: bool,
     },
-    /// Reads a name at a DNS provider, and may write a test record.
+    /// A live test of a DNS provider: it reads the records of one domain name, and may write a test record.
     Provider {
         binding: String,
         revision: u64,
@@ -88,8 +89,8 @@ pub enum Trial {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
-        /// Whether the replica was the master before its site's evacuation. If so, the comparison with the current
-        /// master fails only for insufficient capacity.
+        /// Whether the replica was the master before its site was evacuated. If so, this test, which compares the
+        /// replica with the current master, fails only if the replica has too little capacity.
         is_returning: bool,
     },
 }
@@ -135,7 +136,7 @@ impl Trial {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effort {
-    /// Tests only the dependencies that have no recent evidence.
+    /// Runs only those failover readiness tests that have no recent result.
     Routine,
     /// Reruns the quick failover readiness tests instead of using cached results, except those of DNS providers.
     Afresh,
@@ -152,7 +153,7 @@ pub struct Finding {
     /// shown.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub reason: Message,
-    /// How long ago the trial was run. `None` if it was not run.
+    /// How long ago the failover readiness test was run, in milliseconds. `None` if it was not run.
     pub age_ms: Option<u64>,
     /// Whether the result was stated by the operator, read from a setting, or tested. If left out, the default for this
     /// type of test applies.

@@ -77,7 +77,8 @@ pub struct SiteNode {
 pub struct Readiness {
     /// The name of the site.
     pub site: String,
-    /// The number of things that would not recover, or are not proven to.
+    /// The number of services, shards and other components that would not recover from the loss of the site, or whose
+    /// recovery is unverified.
     pub count: usize,
     /// The first ten risks of losing the site. Each names a service, shard or other component that would not recover,
     /// or whose recovery is unverified.

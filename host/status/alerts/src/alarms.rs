@@ -146,8 +146,8 @@ impl Alarms {
         }
     }
 
-    /// Drops the alarms of unwanted kinds without a resolved event: a webhook that no longer gets a kind must
-    /// not be told that its conditions have ended.
+    /// Drops the alarms whose kind is not `wanted`, without sending a "resolved" message for them. A webhook that no
+    /// longer subscribes to a kind must not be told that those problems have ended.
     pub fn keep_kinds(&mut self, wanted: impl Fn(&str) -> bool) {
         self.alarms.retain(|_, alarm| wanted(&alarm.condition.kind));
     }

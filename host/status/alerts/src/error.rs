@@ -11,7 +11,7 @@ use serde_path_to_error::Error as PathError;
 pub struct WebhookError {
     /// The path of the field: `template.card`; empty for the whole webhook.
     pub at: String,
-    /// What is wrong with it and what to write instead.
+    /// What is wrong with the webhook's field, and what to write instead.
     pub message: Message,
 }
 

@@ -51,7 +51,7 @@ pub struct Context {
     pub console: String,
     /// The number of the incident that the message is about.
     pub incident: Option<u64>,
-    /// The impact on users, if the summary does not state it.
+    /// The problem's impact on users, if the message's summary does not already state it.
     pub headline: Option<String>,
     pub severity: Severity,
     /// Lines that say what is still wrong, and what was done.

@@ -96,7 +96,7 @@ pub struct WebhookView {
     /// The plugin's settings.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub settings: Map<String, Value>,
-    /// The word `set` for each of the plugin's credentials.
+    /// The names of the plugin's stored credentials, each mapped to the placeholder `set` instead of its secret value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub credentials: BTreeMap<String, String>,
     /// The hosts that the plugin may reach.
@@ -503,7 +503,8 @@ fn check_name(name: &str) -> Result<(), WebhookError> {
     ))
 }
 
-/// Returns the secret given for a field, or the stored secret if the given value is the placeholder `set`.
+/// Returns the secret that a request gives for a field. If the request gives the literal word `set`, which stands for
+/// "unchanged", returns the stored secret instead.
 fn kept(
     field: &str,
     given: Option<SecretString>,

@@ -167,7 +167,8 @@ impl Gaps {
         self.spans.iter().copied().find(|it| (it.0..it.1).contains(&at_ms))
     }
 
-    /// The start of the period before `now_ms` that contains `length_ms` of observed time, not counting gaps.
+    /// Goes back from `now_ms` until `length_ms` of monitored time has been covered, skipping the gaps in monitoring,
+    /// and returns the time reached.
     pub(crate) fn observed_before(&self, now_ms: u64, length_ms: u64) -> u64 {
         self.spans.iter().rev().fold(now_ms.saturating_sub(length_ms), |at_ms, gap| {
             if gap.1 > at_ms { at_ms.saturating_sub(gap.1 - gap.0) } else { at_ms }
@@ -209,7 +210,7 @@ pub struct Shares {
     pub down_ms: u64,
     /// The time evacuated or drained, in milliseconds.
     pub planned_ms: u64,
-    /// The time that was not observed, in milliseconds.
+    /// The time for which the availability is unknown because it was not observed, in milliseconds.
     pub unknown_ms: u64,
 }
 

@@ -239,8 +239,8 @@ impl Case {
         }
         let (told, lasts_ms) =
             (self.announced.as_ref().map_or(severity, |it| it.severity), now_ms.abs_diff(since_ms));
-        // If all failures have ended, wait longer before reporting the lower severity. The incident usually closes in
-        // that time, and its closing message reports the recovery.
+        // If all of the incident's failures have ended, wait longer before reporting that its severity has dropped. The
+        // incident usually closes in that time, and its closing message reports the recovery.
         let relief_ms =
             if self.incident.still_wrong.is_empty() { 3 * RELIEF_MS } else { RELIEF_MS };
         let is_relieved = severity < told && lasts_ms >= relief_ms;
@@ -271,8 +271,9 @@ impl Case {
         Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
-    /// Logs in the incident that a DNS line has moved to other sites. Repeated calls for the same move are merged into
-    /// one log entry. A move away from the failed site triggers an alert, and the move back does not.
+    /// Logs in the incident that the clients of an ISP line were moved to other sites through DNS. Repeated calls for
+    /// the same move are merged into one log entry. A move away from the failed site triggers an alert, and the move
+    /// back does not.
     pub(crate) fn move_line(&mut self, moved: &LineMove, now_ms: u64) {
         let key = LineMove { services: 0, ..moved.clone() }.text().to_string();
         let (mut at_ms, mut all) = (now_ms, moved.clone());

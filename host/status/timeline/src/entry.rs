@@ -21,7 +21,7 @@ pub enum EntryKind {
     Site,
     /// A change of the sites that serve an ISP line in DNS.
     Line,
-    /// The records of a zone.
+    /// The timeline entry is about the DNS records of a zone.
     Record,
     /// The timeline entry is about a Redis cluster, a replica set or a plugin-managed resource.
     Database,

@@ -90,7 +90,8 @@ pub struct Ledger {
     /// storing them can cause duplicate records, but no missing ones.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
-    /// Whether to store the impact of incidents, which requires that all members can read those fields.
+    /// Whether to store each incident's impact on users. This is allowed only once all members run a release that can
+    /// read the fields for the impact.
     pub stores_effects: bool,
     /// Whether the clock is trusted enough to delete records by their age.
     pub is_clock_settled: bool,
@@ -235,18 +236,20 @@ impl Ledger {
             };
         }
         txns.push(txn);
-        // Drop old incidents from memory only after their writes are built, because a changed incident may be old.
+        // Drop old incidents from memory only after building the store writes, because an old incident may have changes
+        // that still need to be written.
         self.cases.retain(|_, it| is_recent(it, self.now_ms));
         txns
     }
 
     /// The store revision of the timeline's last write, for a compare-and-set that detects writes by another leader.
-    /// Use it for the first transaction of a batch. Later transactions use the revision that the first creates.
+    /// Use it for the first transaction of a batch. Later transactions of the batch use the revision that the first
+    /// transaction creates.
     pub fn revision(&self) -> Revision {
         self.state.modified(SPACE, keys::HEAD)
     }
 
-    /// A transaction that fails if another leader has written since this revision.
+    /// Adds a guard to `txn`, so that it fails if another leader has written to the timeline since `revision`.
     pub fn guarded(txn: Txn, revision: Revision) -> Txn {
         txn.guard(SPACE, keys::HEAD, revision)
     }

@@ -29,7 +29,7 @@ pub enum WebhooksError {
     /// The service behind the webhook does not accept a message.
     #[error(transparent)]
     Send(#[from] SendError),
-    /// The troubles of sites, services and zones cannot be read.
+    /// The current problems of sites, services and zones cannot be read from DNS steering.
     #[error(transparent)]
     Steering(#[from] SteeringError),
     /// The store refused, or a document in it cannot be read.

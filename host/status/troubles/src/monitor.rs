@@ -258,8 +258,8 @@ impl StatusMonitor {
     }
 }
 
-/// How long the leader waits between checks for troubles, given the number of nodes. `nodes` is `None` if querying them
-/// timed out.
+/// How long the leader waits between checks for problems, given the number of database nodes. `nodes` is `None` if
+/// querying the nodes timed out.
 fn watch_interval(nodes: Option<usize>) -> Duration {
     let seconds = nodes.map_or(u64::MAX, |nodes| (nodes / NODES_PER_SECOND) as u64);
     Duration::from_secs(seconds).clamp(WATCH_INTERVAL, LONGEST_WATCH_INTERVAL)

@@ -7,8 +7,8 @@ use portolan_types::{Trouble, TroubleKind, age_ms, message};
 
 use crate::domains::sites;
 
-/// How long a trouble must last before it is reported: a member that restarts and a node that loads its
-/// data recover by themselves.
+/// How long a problem must last before it is reported. Shorter ones, such as a member that restarts or a node that
+/// loads its data, go away by themselves.
 pub(crate) const LASTS_MS: u64 = 15_000;
 /// How long a trouble's start time is remembered after it was last seen. After a longer gap, the trouble may have ended
 /// and begun again.
@@ -24,13 +24,13 @@ pub(crate) fn is_of_sites(kind: &str) -> bool {
     sites::KINDS.iter().any(|it| it.name() == kind)
 }
 
-/// When this member first and last saw each trouble, by kind and subject.
+/// When this member first and last saw each reported problem, keyed by the problem's kind and by what it concerns.
 #[derive(Default)]
 pub(crate) struct Onsets(BTreeMap<(TroubleKind, String), (u64, u64)>);
 
 impl Onsets {
-    /// Sets each problem's start to the earliest known time: the one that the problem carries, the one `recorded` in
-    /// the timeline, or when this member first saw it.
+    /// Sets each problem's start time to the earliest of three times: the start time that the problem already has, the
+    /// time `recorded` in the timeline, and the time at which this member first saw the problem.
     pub(crate) fn date(
         &mut self,
         troubles: &mut [Trouble],

@@ -113,16 +113,16 @@ impl Recorder {
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
     }
 
-    /// Returns the incidents as of an update of the timeline that begins after this call, or the latest ones if that
-    /// wait times out.
+    /// Waits for a timeline update that begins after this call, and returns the incidents as of that update. If the
+    /// wait times out, returns the latest known incidents.
     pub(crate) async fn bulletin(&self) -> Arc<Bulletin> {
         let (asked, mut steps) = (Instant::now(), self.bulletin.subscribe());
         let _ = timeout(STEP_WITHIN, steps.wait_for(|(began, _)| *began >= asked)).await;
         Arc::clone(&self.bulletin.borrow().1)
     }
 
-    /// Records the timeline whenever this member leads, until `stop`. `lasting` returns the troubles that have
-    /// persisted, if they are known.
+    /// Records the timeline whenever this member leads, until `stop` is cancelled. `lasting` returns the current
+    /// problems that have lasted for some time, or `None` if they are not known.
     pub(crate) async fn run(
         &self,
         domains: &Domains,
@@ -227,8 +227,8 @@ impl Recorder {
         if !is_bridged && ledger.written_ms() > 0 {
             ledger.add_gap(until_ms);
         }
-        // Nothing was monitored while the group had no leader. If that gap was short, date the failures found now to
-        // its start, because they probably caused the change of leader.
+        // Nothing was monitored while the group had no leader. If that gap was short, record the failures found now as
+        // having begun when the gap began, because they probably caused the change of leader.
         let blind_ms =
             if ledger.now_ms() - until_ms <= SHORT_GAP_MS { until_ms } else { ledger.now_ms() };
         let mut services = Services::default();
@@ -256,8 +256,8 @@ impl Recording {
     async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
         let passing_ms = self.sites.look(ledger, &domains.steering, &snapshot);
-        // Read the probe results after the store snapshot, not before. A probe detects a node's failure before the
-        // failover is stored, so every stored failover then has its cause available.
+        // Read the probe results after taking the store snapshot, not before. A probe detects a node's failure before
+        // the failover is stored, so the results then include the cause of every failover in the snapshot.
         let mut stalls = self.shards.look(ledger, domains);
         stalls.extend(self.resources.look(ledger, &domains.member).await);
         self.members.look(ledger, domains).await;

@@ -1,5 +1,5 @@
-//! Decides when the troubles of whole sites are sent to webhooks. It uses stored times, because an evacuation often
-//! changes the leader.
+//! Decides when problems that concern a whole site are sent to webhooks. The decision uses timestamps from the
+//! replicated store, not from memory, because evacuating a site often changes the Raft leader.
 
 use std::time::Duration;
 

@@ -38,7 +38,8 @@ pub struct Access {
     pub rotating_credentials: Option<RotatingCredentials>,
 }
 
-/// An invalid field in a binding's connection settings.
+/// An invalid field in the connection settings (such as the proxy or certificates) that an operator has configured for
+/// a plugin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {reason}")]
 pub struct AccessError {

@@ -47,8 +47,8 @@ impl Breakers {
         Self { threshold, pause, sites: Mutex::default() }
     }
 
-    /// Whether this function may be called for this binding now. An open breaker allows one trial
-    /// call after each pause.
+    /// Whether the circuit breaker allows a call of this plugin function for this binding (configured use of the
+    /// plugin) now. An open breaker allows one trial call after each pause.
     pub(crate) fn admit(&self, at: &CallSite, now: Instant) -> Result<(), Open> {
         let mut sites = self.sites.lock();
         let Some(breaker) = sites.get_mut(at) else {

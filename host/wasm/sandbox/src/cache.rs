@@ -155,7 +155,8 @@ impl CodeCache {
         let dir = self.fallback.get()?;
         fs::metadata(dir).ok().filter(is_private)?;
         let mut file = fs::File::open(dir.join(self.path(key).file_name()?)).ok()?;
-        // Check the open file too: the directory may have been swapped since it was checked.
+        // Check the permissions of the opened file too, because the directory may have been replaced since its own
+        // permissions were checked.
         file.metadata().ok().filter(is_private)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).ok()?;

@@ -228,8 +228,8 @@ async fn instance(
     let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
     let result_bytes = inner.sandbox.options.result_bytes;
     store.call_hook(move |mut store, hook| {
-        // Wasmtime has one limit for all data copied out of a plugin. Set it for what is copied next: a host call's
-        // arguments, or the result.
+        // Wasmtime has a single size limit for all data copied out of a plugin. So set it each time to the limit for
+        // what is copied next: the arguments of a host call, or the plugin's result.
         store.set_hostcall_fuel(match hook {
             CallHook::ReturningFromWasm => result_bytes,
             _ => host_call_bytes,
@@ -257,7 +257,7 @@ async fn instance(
     Err(error.with_denial(denial.as_ref()))
 }
 
-/// Converts the engine's error for a call that ended without a result into a `CallError`.
+/// Converts Wasmtime's error for a plugin call that ended without a result into a `CallError`.
 fn ended(
     inner: &Inner,
     limits: &Limits,

@@ -13,7 +13,7 @@ impl<T: ComponentNamedList + Lower + Send + Sync + 'static> Arguments for T {}
 pub(crate) trait Returned: Lift + Send + Sync + 'static {}
 impl<T: Lift + Send + Sync + 'static> Returned for T {}
 
-/// A linked component.
+/// A plugin's WebAssembly component with its imports resolved, and the index of the interface that it exports.
 ///
 /// Wasmtime compares types structurally when a function is called, so all versions of an interface share the types that
 /// have not changed.

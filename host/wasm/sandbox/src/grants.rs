@@ -16,7 +16,8 @@ use crate::{Access, host_name, server::DnsServer};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Grants {
-    /// The binding's name, for messages, logs and the circuit breaker.
+    /// The name of this configured use of the plugin, such as a DNS provider account. It appears in messages and logs,
+    /// and identifies the circuit breaker.
     pub binding: String,
     /// The servers to which the plugin may send HTTP requests and DNS messages.
     #[serde(default)]

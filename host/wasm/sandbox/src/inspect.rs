@@ -105,7 +105,7 @@ pub(crate) struct Outline {
     pub(crate) imports: Vec<String>,
 }
 
-/// The checks of [`inspect`] that need only the manifest, the imports and the exports.
+/// Runs those checks of [`inspect`] that need only the component's manifest, imports and exports.
 pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
     // Check the magic number here, because the parser's own error for it is a dozen lines long.
     if !component.starts_with(b"\0asm") {

@@ -44,7 +44,7 @@ pub(crate) enum Interruption {
     HostCalls,
 }
 
-/// Counts the memory and the host calls of one instance.
+/// Counts the memory use and the host function calls of one WebAssembly plugin instance.
 pub(crate) struct Meter {
     memory_bytes: usize,
     host_calls: u64,

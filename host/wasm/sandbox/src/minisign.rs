@@ -12,7 +12,8 @@ use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// The algorithm tag of keys, and of signatures over the file itself, which old versions of minisign make.
+/// The algorithm tag in minisign keys. It also marks signatures over the file itself rather than its hash, which old
+/// versions of minisign make.
 const PURE: &[u8] = b"Ed";
 /// The algorithm tag of signatures over the file's BLAKE2b hash.
 const HASHED: &[u8] = b"ED";

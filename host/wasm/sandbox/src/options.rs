@@ -58,10 +58,11 @@ pub struct SandboxOptions {
     pub plugin_concurrency: usize,
     /// Per daemon: threads that run plugins. They are separate from the daemon's own threads.
     pub threads: usize,
-    /// Per binding and function of a plugin: the number of failures in a row after which it is no
-    /// longer called.
+    /// How many calls of a plugin function may fail in a row before the circuit breaker suspends that function. Counted
+    /// separately for each configured use (binding) of the plugin.
     pub breaker_failures: u32,
-    /// Per binding and function of a plugin: the pause before it is called again. Milliseconds.
+    /// How long a plugin function is not called after repeated failures have opened its circuit breaker. Each use of a
+    /// plugin (such as one DNS account) has its own breaker for each function. Milliseconds.
     pub breaker_ms: u64,
     /// The largest component. Bytes.
     pub component_bytes: usize,

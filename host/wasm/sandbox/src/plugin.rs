@@ -158,7 +158,8 @@ impl Plugin {
         })
     }
 
-    /// Creates the binding state that all calls with these grants share.
+    /// Creates the state that is shared by all calls of this plugin with these `grants` (allowed hosts, credentials and
+    /// settings).
     pub(crate) fn bind(&self, grants: Arc<Grants>, fits: Result<(), BindingError>) -> Arc<Binding> {
         let sandbox = &self.inner.sandbox;
         let guard = Guard::new(

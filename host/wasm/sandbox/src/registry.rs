@@ -243,7 +243,7 @@ impl Plugins {
         }
     }
 
-    /// Clears the selection of which version of a plugin runs, for every plugin whose name `is_kept` rejects.
+    /// Forgets which version was chosen to run, for every plugin for whose name `is_kept` returns false.
     pub fn keep_chosen(&self, is_kept: impl Fn(&str) -> bool) {
         let mut chosen = self.shared.chosen.lock();
         let before = chosen.len();
@@ -455,8 +455,8 @@ impl Shared {
         };
         match compiled {
             Ok(plugin) => {
-                // If this version already runs as the trusted one, reuse that `Plugin`, so that its calls are counted
-                // in one place.
+                // If this plugin version is already running as the trusted version, reuse that `Plugin` object, so that
+                // its call counters are not split between two objects.
                 let plugin = self.chosen_version(plugin.digest()).unwrap_or(plugin);
                 let manifest = plugin.manifest();
                 tracing::info!(

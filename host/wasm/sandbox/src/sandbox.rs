@@ -194,8 +194,8 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     config
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool))
         .memory_reservation(options.memory_bytes.next_multiple_of(64 << 10) as u64)
-        // Pooled memories never move. Declaring that lets compiled code check addresses against a constant and leave
-        // the rest to guard pages.
+        // Plugin memories come from Wasmtime's pooling allocator, so they never move. Declaring that lets compiled code
+        // check memory accesses against a constant bound, and rely on guard pages to trap the other invalid accesses.
         .memory_may_move(false)
         .epoch_interruption(true)
         // Omit address maps and unwind tables: only debuggers and profilers use them, and they take a sixth of a

@@ -22,7 +22,8 @@ const MAX_DEPTH: usize = 32;
 const UNBOUNDED: [&str; 4] =
     ["$dynamicRef", "$recursiveRef", "unevaluatedItems", "unevaluatedProperties"];
 
-/// How many invalid defaults are dropped one at a time before all defaults are given up. Each costs another validation.
+/// How many invalid default values from a plugin's settings schema are dropped one at a time, before all of the
+/// schema's defaults are ignored. Each dropped default costs another validation of the settings.
 const MAX_BROKEN_DEFAULTS: usize = 8;
 
 /// A compiled settings schema.

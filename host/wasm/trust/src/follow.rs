@@ -17,16 +17,17 @@ use crate::members::blocking;
 use crate::record::PREFIX;
 use crate::{Digest, PluginTrust, PluginsError, TrustMode, Trusted};
 
-/// How often a member retries fetching missing components, and the leader looks for plugins without a trust record.
+/// How often a member retries fetching the plugin components that it lacks, and how often the leader looks for plugins
+/// that have no trusted version recorded in the store.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How often components that no trust record refers to are removed.
 const CLEANING: Duration = Duration::from_secs(600);
-/// The minimum age of an unreferenced component before it is removed, because a component is stored before its trust
-/// record.
+/// How old a stored plugin component must be before it is removed as unreferenced. The delay is needed because a new
+/// component is stored before the trust record that refers to it.
 const UNUSED_FOR: Duration = Duration::from_secs(3_600);
 
 impl PluginTrust {
-    /// Keeps this member's plugins in step with the trust records until `stop`.
+    /// Keeps this member running the plugin versions that the store records as trusted, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         if self.mode == TrustMode::Directory {
             return;
@@ -52,7 +53,8 @@ impl PluginTrust {
         tokio::join!(stop.run_until_cancelled(follow), stop.run_until_cancelled(clean), leading,);
     }
 
-    /// Applies the trust records whenever they change. Returns when the store watch falls too far behind.
+    /// Applies the stored records of which plugin versions are trusted, whenever they change. Returns when the store
+    /// watch falls too far behind.
     async fn follow(&self) -> Result<(), DocumentError> {
         let (_, revision) = self.store.names(PREFIX, Consistency::Stale).await?;
         let mut watch = self.member.watch(Space::Plugins, PREFIX, revision);
@@ -79,7 +81,7 @@ impl PluginTrust {
         }
     }
 
-    /// Makes this member store and run the plugin versions that the trust records name.
+    /// Makes this member keep a copy of, and run, the plugin versions that the Raft store records as trusted.
     async fn step(&self) {
         let records = match self.records(Consistency::Stale).await {
             Ok(records) => records,

@@ -26,8 +26,8 @@ impl PluginTrust {
         });
     }
 
-    /// Hands over the leadership if this member is still compiling a plugin in use. Returns after the handover, or when
-    /// no such plugin is being compiled.
+    /// Hands Raft leadership to another member if this member is still compiling a plugin that is in use. Returns after
+    /// the handover, or when no such plugin is being compiled.
     pub(crate) async fn hand_over_while_compiling(&self) -> Result<(), PluginsError> {
         let used = Vec::from_iter(self.all_users().await?.into_keys());
         let compiling = || {

@@ -67,8 +67,8 @@ impl PluginTrust {
     }
 }
 
-/// Whether `new` is a later build of the plugin `old` and asks for no more rights. This compares their descriptions and
-/// provenance, because a third-party plugin may have the same name as a bundled one.
+/// Whether `new` is a later build of the plugin `old` and asks for no more rights. The two builds must have the same
+/// description and provenance, because a third-party plugin may have the same name as a bundled one.
 fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
     let (manifest, before) = (new.manifest(), old.manifest());
     let diff = VersionDiff::new(

@@ -20,7 +20,8 @@ const PART: &str = "plugin-part";
 const KEEP: &str = "plugin-keep";
 /// How long a member may take to start sending a part of a component. The transfer itself has no time limit.
 const PART_WITHIN: Duration = Duration::from_secs(10);
-/// How long a member that was asked to store a component may stay silent while it fetches the component.
+/// How long a member that was asked to store a plugin component may go without answering while it fetches the
+/// component.
 const KEEP_WITHIN: Duration = Duration::from_secs(25);
 
 /// Asks for a part of a component.
@@ -112,8 +113,8 @@ impl PluginTrust {
         blocking(move || Ok(plugins.check_signature(package)?)).await
     }
 
-    /// Finds a component in this member's data directory, plugin directory or program, and stores it in the data
-    /// directory.
+    /// Looks for the WebAssembly component with this digest in this member's data directory, in its plugin directory,
+    /// and among the plugins bundled with the program. Stores what it finds in the data directory.
     async fn own(&self, digest: Digest) -> Result<Option<Package>, PluginsError> {
         let (components, plugins) = (Arc::clone(&self.components), self.plugins.clone());
         let file = self.plugins.file_of(&digest.to_string());
@@ -123,7 +124,8 @@ impl PluginTrust {
                 Some(Ok(package)) if package.signature.is_some() => return Ok(Some(package)),
                 before => before,
             };
-            // Look at the plugin file again: it may have been signed since the component was stored.
+            // Read the plugin file again, because a signature may have been added since this member stored its copy of
+            // the component.
             let found = file.and_then(|file| read(&file, digest));
             let included = || plugins.included_package(&digest.to_string());
             let found = found.or_else(included).map(check);

@@ -36,8 +36,8 @@ pub struct Trusted {
     pub at_ms: u64,
     /// The component that was trusted before.
     pub previous: Option<Digest>,
-    /// Whether an operator chose this version over the one included in the program. If so, included versions do not
-    /// replace it.
+    /// Whether an operator chose this plugin version over the one bundled with Portolan. If so, bundled versions never
+    /// replace it automatically.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_included: bool,
 }

@@ -17,7 +17,8 @@ pub struct CredentialAsk {
     /// What the credential is and where the operator finds it.
     #[serde(default)]
     pub description: String,
-    /// Whether a binding must supply the credential. This is ignored for a token.
+    /// Whether the operator must supply the credential when configuring the plugin. Ignored for a token, which the
+    /// remote service issues.
     #[serde(default = "yes")]
     pub required: bool,
     /// What the plugin may do with the credential. Defaults to `header` and `hmac`.
@@ -108,7 +109,7 @@ impl fmt::Display for CredentialAsk {
 }
 
 impl fmt::Display for Use {
-    /// Writes the use as a manifest spells it.
+    /// Writes this permitted use of a credential in lower case, as in a plugin's manifest.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format!("{self:?}").to_lowercase())
     }

@@ -179,9 +179,9 @@ impl Credentials {
         let mut learned = self.learned.lock();
         if !learned.tokens.has_had(name, value) {
             let mask = learned.mask(&self.given);
-            // To check that the new token contains no secret, extract it again from a copy of the response in which
-            // each secret is replaced with a digit. A digit keeps JSON valid whether the secret is in a string or a
-            // number.
+            // Check that the new token contains no secret: extract it again from a copy of the response in which each
+            // secret is replaced with a digit, and require the same result. A digit keeps JSON valid whether the secret
+            // is in a string or a number.
             let without_secrets = token.find(headers, body, |bytes| mask.replace(bytes, "1"));
             let is_untouched = without_secrets.is_some_and(|it| *it == value);
             if !is_untouched || mask.covers(value.as_bytes()) {
@@ -204,8 +204,9 @@ impl Credentials {
 impl Learned {
     fn mask(&mut self, given: &BTreeMap<String, SecretString>) -> Arc<Mask> {
         let tokens = self.tokens.all().map(|(_, value)| value);
-        // Mask the credentials first, and the tokens in a second pass. A plugin may be able to choose its token, and
-        // must not be able to guess the start of a credential by watching whether a token's match overlaps it.
+        // Mask the credentials first, and the access tokens in a second pass. A plugin may be able to choose its token.
+        // In a single pass, it could then guess the start of a credential by choosing a token that overlaps it and
+        // watching what gets masked.
         let both = || Arc::new(mask_of(given.values()).then(mask_of(tokens)));
         self.mask.get_or_insert_with(both).clone()
     }

@@ -19,12 +19,13 @@ const NO_WORD: usize = 12;
 /// longer full form.
 const EXCERPT: usize = 32;
 
-/// The byte patterns that reveal secrets. Escaped spellings are not among them; see [`Escaping`].
+/// The byte patterns to search for when masking secrets in a text. They do not include escaped spellings of the
+/// secrets; for those, see [`Escaping`].
 #[derive(Default)]
 pub(crate) struct Forms {
     pub(crate) whole: BTreeSet<Vec<u8>>,
-    /// Excerpts from the middle of secrets that are encoded twice, in base64 or hexadecimal. In full, these patterns
-    /// would take two hundred times the length of a secret.
+    /// Search patterns for secrets that were encoded twice, in base64 or hexadecimal. Each is only an excerpt from the
+    /// middle of the encoded text, because the full texts together would be two hundred times as long as the secret.
     pub(crate) excerpts: BTreeSet<Vec<u8>>,
 }
 
@@ -44,7 +45,8 @@ impl Forms {
     }
 }
 
-/// Whether a byte can be part of base64 or hexadecimal text, such as the text around one of [`Forms::excerpts`].
+/// Whether a byte can occur in base64 or hexadecimal text. Such text may surround a fragment of an encoded secret (see
+/// [`Forms::excerpts`]).
 pub(crate) fn is_encoded(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"+/=-_".contains(&byte)
 }
@@ -57,7 +59,8 @@ fn as_sent(secret: &[u8]) -> BTreeSet<Vec<u8>> {
     encoded.into_iter().chain(paired).collect()
 }
 
-/// The forms in which a server may echo a value that it treats as text.
+/// The forms in which a server may echo a secret that it was sent, if it treats the secret as text: unchanged,
+/// unescaped or in another letter case, for example.
 fn quoted(sent: &[u8]) -> Vec<Vec<u8>> {
     let swapped = |from: u8, to: u8| -> Vec<u8> {
         let swap = |byte: &u8| if *byte == from { to } else { *byte };

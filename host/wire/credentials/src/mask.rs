@@ -13,8 +13,8 @@ pub(crate) const MASKED: &str = "[masked]";
 /// How many layers of escapes are undone, such as a URL in JSON within JSON. Each one can triple the work.
 const LAYERS: usize = 3;
 
-/// The fastest automaton (a DFA) is used if the patterns total at most this many bytes. It takes up to 512 bytes of
-/// memory for each pattern byte.
+/// Secrets are searched for with the fastest kind of automaton (a DFA) if the search patterns total at most this many
+/// bytes. A DFA takes up to 512 bytes of memory for each pattern byte.
 const FEW_BYTES: usize = 4 << 10;
 
 /// Finds secrets in each encoding that a plugin can have them sent in, and in the forms in which servers echo those.

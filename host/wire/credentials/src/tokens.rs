@@ -1,4 +1,4 @@
-//! The tokens that one binding holds, and those that it has held.
+//! The current and the replaced access tokens of one plugin binding (a plugin configured for one account).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;

@@ -38,7 +38,7 @@ pub struct Record {
     pub content: String,
 }
 
-/// An entry that cannot be read.
+/// An entry of a zone file that cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The line of the file where the entry begins, counted from 1.

@@ -72,7 +72,8 @@ pub struct Dialogue {
 /// The state of the chain of TSIG signatures across the messages of an answer.
 struct Seal {
     key: Key,
-    /// The HMAC for the next signed message: it covers the last MAC, and unsigned messages since then.
+    /// The running HMAC for the next signed message. It covers the MAC of the last signed message, and all unsigned
+    /// messages since that one.
     running: Running,
     unsigned: usize,
 }

@@ -7,7 +7,7 @@ use crate::{
     walk::{self, Section, number},
 };
 
-/// The shortest MAC that is well formed (RFC 8945, section 5.2.2.1).
+/// The minimum length in bytes of a well-formed TSIG MAC (RFC 8945, section 5.2.2.1).
 const SHORTEST_MAC: usize = 10;
 
 /// Why a server rejects a request's TSIG signature. The server's answer has the response code NOTAUTH.

@@ -5,7 +5,8 @@ use super::{Budget, Move, Plan, Rejected, SlotMap, SlotRange};
 /// The maximum number of rejected moves that a plan lists.
 const MOST_REJECTED: usize = 100;
 
-/// Collects moves and keeps them within the budget.
+/// A rebalancing plan under construction. It collects slot moves, and keeps them within the plan's limits on moves,
+/// slots and bytes.
 pub struct Draft {
     moves_left: usize,
     slots_left: usize,
@@ -49,7 +50,7 @@ impl Draft {
         self.slots_left.min(self.slots_per_move)
     }
 
-    /// Whether the budget of bytes allows moving this range.
+    /// Whether moving this slot range fits into the number of bytes that the plan may still move.
     pub fn affords(&self, map: &SlotMap, range: SlotRange) -> bool {
         match (self.bytes_left, map.bytes(range)) {
             (Some(left), Some(bytes)) => bytes <= left,
@@ -131,8 +132,8 @@ impl Draft {
         self.moves.is_empty()
     }
 
-    /// Finishes the plan. `reasons` say why nothing has to move, and are used only if there are no
-    /// moves. If there are no reasons either, the rejected moves explain it.
+    /// Finishes the plan. A plan without moves explains why nothing moves: with `reasons`, or with the reasons for the
+    /// rejected moves if `reasons` is empty.
     pub fn finish(self, score_before: f64, score_after: f64, reasons: Vec<String>) -> Plan {
         let mut nothing_to_do = Vec::new();
         if self.moves.is_empty() {

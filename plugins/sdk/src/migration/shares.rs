@@ -35,8 +35,9 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
         }
         let slots: usize = open().map(|(_, share)| share.have).sum();
         let level = level(open().map(|(_, share)| share), slots as f64);
-        // A shard that should grow but cannot take slots keeps what it has, and the others divide the rest. Ignore a
-        // shortfall of less than one slot, so that the result does not change as slots move.
+        // A shard that is due more slots but cannot accept any keeps what it has, and the other shards divide the rest.
+        // This applies only if the shard is due at least one more whole slot, so that the result does not change as
+        // slots move.
         let stuck: Vec<usize> = open()
             .filter(|(_, share)| !share.takes && due(share, level) >= (share.have + 1) as f64)
             .map(|(at, _)| at)
@@ -59,7 +60,7 @@ fn due(share: &Share, level: f64) -> f64 {
     (level * share.weight).max(share.keep as f64)
 }
 
-/// Finds the level (slots per unit of weight) at which the shares of all shards add up to `slots`.
+/// Finds the number of slots per unit of shard weight at which the slot counts due to all shards add up to `slots`.
 fn level<'a>(shares: impl Iterator<Item = &'a Share>, slots: f64) -> f64 {
     let shares: Vec<&Share> = shares.collect();
     let lightest = shares.iter().map(|share| share.weight);

@@ -23,7 +23,7 @@ pub enum Hold {
     Active,
     /// The slot moved recently and is in its cool-down.
     CoolingDown,
-    /// This plan already moves the slot.
+    /// The slot cannot be moved, because the plan being built already has a move for it.
     Planned,
 }
 
@@ -139,7 +139,7 @@ impl<'a> SlotMap<'a> {
         runs(|slot| self.owners[slot] == Some(shard) && self.holds[slot].is_none())
     }
 
-    /// The slots of a shard that must not move because of `hold`.
+    /// The slots of a shard that must not be moved for the reason given in `hold`.
     pub fn held(&self, shard: usize, hold: Hold) -> Vec<SlotRange> {
         runs(|slot| self.owners[slot] == Some(shard) && self.holds[slot] == Some(hold))
     }

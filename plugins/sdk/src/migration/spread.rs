@@ -87,8 +87,8 @@ fn largest(
     if affordable(&most) {
         return end(range, most);
     }
-    // Binary search works because a longer range never has fewer bytes, unless a slot without statistics makes its size
-    // unknown.
+    // Binary search works because a longer slot range never has fewer bytes than a shorter one. The only exception is a
+    // range whose size is unknown, because one of its slots has no statistics.
     let (mut fits, mut too_many) = (0, most);
     while fits + 1 < too_many {
         let middle = usize::midpoint(fits, too_many);
@@ -104,7 +104,7 @@ fn largest(
 /// How suitable a slot range is for a move from one shard to another.
 struct Rank {
     slots: usize,
-    /// By how much the move increases the number of slot ranges of the two shards together.
+    /// By how much the move increases the total number of separate slot ranges that its source and target shards own.
     torn: i32,
     cost: f64,
 }

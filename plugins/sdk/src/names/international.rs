@@ -8,8 +8,8 @@ const T_MAX: u32 = 26;
 /// The first code point that is not ASCII (`initial_n` in RFC 3492).
 const BEYOND_ASCII: u32 = 0x80;
 
-/// The name with each label in lower case and in A-label form. Labels in Unicode are expected in lower
-/// case: case mapping for all of Unicode would add some KB.
+/// Converts each label of a domain name to lower case and to its ASCII (Punycode, or A-label) form. Non-ASCII letters
+/// must already be in lower case, because Unicode case mapping would add several KB to the plugin.
 pub fn to_a_labels(name: &str) -> String {
     if name.is_ascii() {
         return name.to_ascii_lowercase();

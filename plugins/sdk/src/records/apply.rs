@@ -26,7 +26,7 @@ pub fn apply<R: Records>(
     Apply { service, host, zone }.all(changes)
 }
 
-/// The existing records under the names of the changes.
+/// Reads the existing records at the domain names that these changes affect.
 pub fn concerned(changes: &[Change], read: &Read<Record>) -> Result<Vec<Record>, Error> {
     sets::concerned(changes, NAMES_READ_SINGLY, read, |record| record.key.name.as_str().into())
 }
@@ -127,7 +127,8 @@ impl<R: Records> Apply<'_, R> {
         }
     }
 
-    /// Whether someone else has just written what this change wants.
+    /// Rereads the record set, and returns whether it already has the data that this change would write, because
+    /// another writer has just written it.
     fn stands_as_wanted(&self, change: &Change) -> Result<bool, Error> {
         let name = Some(change.key.name.as_str());
         let records = self.service.records(self.host, self.zone, name)?;

@@ -1,9 +1,11 @@
-//! Works out why a service refused a write from the zone's contents, for services with vague error codes. Pure: no I/O.
+//! Works out from the zone's contents why a DNS service refused a write, for services whose error codes are vague. Does
+//! no I/O.
 
 use super::{Failure, Record, Step};
 use crate::dns::{Error, RecordKey};
 
-/// Classifies the refusal of `step` in the set `key`. `records` are the records at that name, read after the refusal.
+/// Finds out why the DNS service refused the write `step` to the record set `key`, for example because the record no
+/// longer exists. `records` are the records at that name, read after the refusal.
 pub(super) fn explain(error: Error, key: &RecordKey, step: &Step, records: &[Record]) -> Failure {
     let text = error.text().to_owned();
     let is_new = matches!(step, Step::Add { .. });

@@ -43,8 +43,8 @@ pub fn half_made(mut error: Error, done: &str) -> Error {
         error = Error::UnknownOutcome(text);
     }
     match &mut error {
-        // Denials and throttling errors keep their text. All other errors get a prefix that says how far the change
-        // got.
+        // For a record set change that failed halfway, prefix the error text with how far the change got. Denials and
+        // throttling errors keep their text unchanged.
         Error::Denied(_) | Error::Throttled(_) => {}
         Error::Auth(text)
         | Error::NotFound(text)

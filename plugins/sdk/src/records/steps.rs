@@ -74,8 +74,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
                 && crate::attributes::are_met(set, Some(&value.content), &record.extras)
         });
         if !fits_set || record.value.weight != value.weight {
-            // Updates run after the steps that enable records and before those that disable records. So at that point
-            // the record is enabled if it is enabled either before or after the change.
+            // Updates run after the steps that enable records and before those that disable records. So during its
+            // update, a record is enabled if it was enabled at the start or is to be enabled at the end.
             in_place.push(update(record, value, was_enabled || value.enabled));
         }
         let enabled = value.enabled;
@@ -86,8 +86,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
         }
     }
 
-    // For each new value, overwrite a record that is no longer needed and is already enabled or disabled as desired,
-    // which saves the call to change that state.
+    // For each new value, overwrite a record that is no longer needed. Prefer one whose enabled or disabled state
+    // already matches the new value, which saves a call to change that state.
     missing.retain(|value| {
         let Some(at) = spare.iter().position(|record| record.value.enabled == value.enabled) else {
             return true;
@@ -147,7 +147,8 @@ mod tests {
         contents.iter().enumerate().map(record).collect()
     }
 
-    /// The steps from one list of contents to the other, both with TTL 600, as text.
+    /// Formats as text the steps that turn records with the contents `old` into records with the contents `new`. All
+    /// records have the TTL 600.
     fn from_to(old: &[&str], new: &[&str]) -> Vec<String> {
         from_to_ttl(old, 600, new)
     }

@@ -33,7 +33,8 @@ impl HostedZone {
         ZonePage { zones: zones.iter().map(zone).collect(), next: None }
     }
 
-    /// The result of [`Provider::find_zone`], from a list that may have zones with similar names, too.
+    /// Picks the zone `name` from `zones`, which may also contain zones with similar names, and builds the handle that
+    /// [`Provider::find_zone`] returns for it.
     pub fn handle(zones: &[Self], name: &str) -> Result<String, Error> {
         match zones.iter().find(|zone| zone.canonical_name() == name) {
             Some(zone) => Ok(format!("{} {} {}", zone.edition, zone.min_ttl, zone.id)),

@@ -99,7 +99,8 @@ impl<'a> Draft<'a> {
         nonce
     }
 
-    /// Sends the request. Its header `authorization` consists of `before`, the credential [`KEY_ID`], and `after`.
+    /// Sends the request. The value of its `authorization` header is the text `before`, then the credential [`KEY_ID`],
+    /// then the text `after`.
     pub fn send(
         self,
         host: &dyn Host,

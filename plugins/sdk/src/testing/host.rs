@@ -133,8 +133,8 @@ impl TestHost {
         Ok(String::from_utf8_lossy(&self.credentials.join(parts, place)?).into_owned())
     }
 
-    /// Sends a request whose credentials are already inserted. `parts` name the credentials that it uses; if the
-    /// response is a 401, the tokens among them are forgotten.
+    /// Sends a request into which the credentials are already inserted. `parts` say which credentials those are. If the
+    /// response is a 401, any of them that are cached access tokens are discarded.
     fn transport(
         &self,
         request: RawRequest,

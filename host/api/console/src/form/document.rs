@@ -133,8 +133,8 @@ impl<'a> Builder<'a> {
                 None => {}
             }
         }
-        // Set values only after all removals: the fields of a newly chosen `<select>` option may set a JSON member that
-        // the fields of the previous option remove.
+        // Set values only after all removals. When the user picks another option in a `<select>`, the form fields of
+        // the new option may set the same JSON property that the fields of the old option remove.
         for member in objects {
             let object = reach(&mut document, member)?;
             if !object.is_object() {

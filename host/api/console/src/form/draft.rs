@@ -163,7 +163,8 @@ fn enter_form(state: &State, is_sent: Option<bool>) {
     state.set_temp(IS_SENT, is_sent.into());
 }
 
-/// Whether the form being rendered is the submitted one, as recorded by `enter_form`. None outside of a form.
+/// Whether the form being rendered is the one that the user has just submitted, as recorded by `enter_form`. None if
+/// the template is not inside a form.
 fn is_sent(state: &State) -> minijinja::Value {
     state.get_temp(IS_SENT).unwrap_or(().into())
 }

@@ -49,8 +49,8 @@ fn uptimes(answers: &Value) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Requests the database cluster and the site resource (a database or the like that moves between sites) that a DNS
-/// service points to or follows.
+/// Returns the API requests that fetch the database cluster and the site resource (a database or the like that moves
+/// between sites) which a DNS service points to or follows.
 fn dependencies(answers: &Value) -> Vec<(String, String)> {
     let service = &answers["service"];
     let cluster = [&service["target"], &service["follow"]].into_iter().find_map(|it| {

@@ -147,7 +147,8 @@ impl Section for Clusters {
         Box::pin(async move {
             let shards = &context.state.shards;
             let (namespace, name) = change.name.split_once('/').unwrap_or_default();
-            // A cluster is never pruned.
+            // If the desired state omits the cluster, do nothing: an apply never deletes a cluster, even with
+            // `--prune`.
             let Some(after) = &change.after else { return Ok(()) };
             let mut cluster: ClusterEntry = parse_with(&after.fields, &Value::Null)?;
             let Some(seeds) = cluster.import.take() else {

@@ -83,8 +83,8 @@ fn mode_in(fields: &Fields) -> Mode {
     Mode::of(fields.get(MODE) == Some(&json!(Mode::Watch)))
 }
 
-/// Whether a zone is only watched, not managed, after this change. Such a change must be stored before the zone's
-/// provider and records.
+/// Whether this change leaves a zone in watch-only mode, in which Portolan does not write to it. Such a change must be
+/// stored before the changes to the zone's provider and records.
 pub(crate) fn is_watching(change: &EntryChange) -> bool {
     change.section.info().key == ZONES
         && change.after.as_ref().is_some_and(|it| mode_in(&it.fields) == Mode::Watch)
@@ -182,7 +182,8 @@ impl Section for Zones {
             };
             catalogue.bindings.check_signable(&zone).await?;
             if !store.desired_zones(Linearizable).await?.contains(&zone) {
-                // Store an empty list of records: a zone is reconciled only once it has a list.
+                // Store an empty list of desired records for the zone, because the reconciler ignores a zone that has
+                // no such list.
                 let options = EditOptions::default();
                 catalogue.records.edit(&zone, &[], options).await?;
             }

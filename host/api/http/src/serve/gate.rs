@@ -118,8 +118,8 @@ impl StartupGate {
     }
 }
 
-/// Whether a request can run on the listener's runtime, because its work is bounded by the size of the request and not
-/// of the store. Such handlers encode long values on another thread.
+/// Whether a request is cheap enough to run on the HTTP listener's own Tokio runtime: its work depends on the size of
+/// the request, not on the size of the store. The handlers of such requests encode long values on another thread.
 fn is_quick(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let is_of_keys = path.starts_with("/api/v1/kv/") && path != "/api/v1/kv/watch";

@@ -33,8 +33,8 @@ type Arrived = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 #[derive(Default)]
 pub(super) struct Multiplexer(Arc<Arrived>);
 
-/// The executor through which hyper submits requests. It holds a weak reference to avoid a cycle, because each request
-/// holds a clone of it.
+/// The executor through which hyper submits HTTP/2 requests to the connection's queue. Each queued request holds a
+/// clone of this executor, so the executor refers to the queue weakly, to avoid a reference cycle.
 #[derive(Clone)]
 pub(super) struct Inbox(Weak<Arrived>);
 
@@ -57,8 +57,8 @@ impl Multiplexer {
         poll_fn(|cx| {
             {
                 let mut arrived = self.0.lock();
-                // Start any requests beyond the stream limit at once, so that they do not pile up. A client can exceed
-                // the limit by resetting its streams.
+                // If more requests are queued than the HTTP/2 stream limit allows, start the excess at once, so that
+                // they do not pile up. A client can exceed the limit by resetting its streams.
                 let excess = arrived.len().saturating_sub(HTTP2_STREAMS as usize);
                 let begun = arrived.len().min(TURN + excess);
                 running.extend(arrived.drain(..begun));

@@ -451,7 +451,7 @@ async fn a_role_with_patterns_reaches_only_matching_keys_zones_and_clusters() {
 
     for (path, is_let_in) in [
         ("/api/v1/dns/zones/shop.example/records", true),
-        // Another spelling of the allowed zone.
+        // The zone that the role allows, written with capital letters and a trailing dot.
         ("/api/v1/dns/zones/Shop.Example./records", true),
         ("/api/v1/dns/zones/other.example/records", false),
         ("/api/v1/dns/zones/shop.example%2F..%2Fother/records", false),
@@ -460,7 +460,8 @@ async fn a_role_with_patterns_reaches_only_matching_keys_zones_and_clusters() {
         ("/api/v1/dns/plan", false),
         ("/api/v1/dns/verify?zone=shop.example", true),
         ("/api/v1/dns/verify?name=shop.example", false),
-        // This route has no `zone` parameter, so it would answer with all zones.
+        // This route ignores `?zone=` and would return the history of all zones, so a role that is limited to some
+        // zones must be refused.
         ("/api/v1/dns/history?zone=shop.example", false),
         ("/api/v1/namespaces/shop/clusters", true),
         ("/api/v1/namespaces/shopping/clusters", false),
@@ -508,8 +509,8 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
             assert!(body.contains(&format!("\"at\":\"{field}\"")), "{body}");
         }
     }
-    // A provider whose plugin is allowed no hosts passes the access check. The request then fails only because this
-    // member lacks the plugin.
+    // Creating a provider with an empty list of allowed hosts passes the access check. The request then fails only
+    // because this member lacks the provider's plugin.
     let account = json!({"plugin": "powerdns", "hosts": []}).to_string();
     let status = daemon.status(&operator, "PUT", path, &account).await;
     assert!(!matches!(status, 401 | 403), "{status}");

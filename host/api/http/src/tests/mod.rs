@@ -58,7 +58,7 @@ impl Daemon {
         Self::start_with(StartMode::Bootstrap, None).await
     }
 
-    /// Starts a member that expects the secret `contract` from other DNS nodes.
+    /// Starts a member whose CocoaSyncer-compatible API expects the shared secret `contract` from other nodes.
     pub(super) async fn start_with(start: StartMode, contract: Option<&str>) -> Self {
         Self::start_in(start, contract, AccessOptions::default()).await
     }

@@ -71,7 +71,8 @@ async fn clients_speak_either_version_of_http_over_tls() {
     assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_11));
     response.into_body().collect().await.unwrap();
     sender.ready().await.unwrap();
-    // A client without a certificate cannot reach the members' protocol through an HTTP upgrade either.
+    // A client without a certificate also cannot use an HTTP upgrade to switch to the protocol that members speak to
+    // each other.
     let response = sender.send_request(get("/raft/peer")).await.unwrap();
     assert_eq!(response.status(), 403);
 

@@ -15,7 +15,7 @@ const RED: &str = "#c0392b";
 const YELLOW: &str = "#b7850b";
 const GREEN: &str = "#2e8b57";
 
-/// A part of the badge.
+/// One section of the status badge image: a text and its colour.
 struct Part {
     text: String,
     colour: &'static str,

@@ -18,7 +18,7 @@ use crate::client::server::is_readable_on_the_way;
 /// The longest wait for a server that does not answer at all. A server that is busy with a long request still
 /// answers [`LIVENESS_PATH`].
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(5);
-/// How often a server that has not answered yet is asked whether it is alive.
+/// While a request waits for its response, how often the client checks that the server is still alive.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout of a request to [`LIVENESS_PATH`] or [`READINESS_PATH`].
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -91,7 +91,8 @@ impl Link {
         })
     }
 
-    /// Sends a request, and waits for its answer while the member is alive. Returns the body too, unless it is a stream.
+    /// Sends a request, and keeps waiting for the response as long as the member passes liveness checks. Also returns
+    /// the response's body, unless that is a stream.
     pub(crate) async fn send(&self, request: &Outgoing) -> Result<(Response, Vec<u8>), Failure> {
         tokio::select! {
             answer = self.exchange(request) => answer,

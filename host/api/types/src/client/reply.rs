@@ -78,7 +78,7 @@ impl<A: DeserializeOwned> Reply<A> {
     }
 }
 
-/// Reads an answer or a part of one, as [`Reply::read`] does.
+/// Deserializes the JSON of an API response, or a part of it, and skips unknown fields as [`Reply::read`] does.
 pub fn read<A: DeserializeOwned>(json: &Value) -> Result<A, CallError> {
     let mut known = Cow::Borrowed(json);
     loop {
@@ -89,7 +89,7 @@ pub fn read<A: DeserializeOwned>(json: &Value) -> Result<A, CallError> {
     }
 }
 
-/// Removes the field that an error calls unknown. Any other error is returned.
+/// If `error` is about an unknown field, removes that field from `json`. Any other error is returned.
 fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Result<(), CallError> {
     let text = error.inner().to_string();
     let field = text.split_once("unknown field `").and_then(|(_, rest)| rest.split_once('`'));

@@ -116,7 +116,7 @@ pub struct UnlistedEntries {
     /// The zone, if the unlisted items are record sets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The number of unlisted items.
+    /// The number of items that exist in the group but are not listed in the desired state.
     pub count: usize,
     /// The total number of items that the group has in this section or zone.
     pub total: usize,

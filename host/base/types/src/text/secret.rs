@@ -59,8 +59,8 @@ impl SecretText {
     }
 
     /// The distinct variants of the secret, to be tried in turn where a wrong attempt is harmless. They are the secret
-    /// itself, the secret without surrounding white space, and the file's content including its byte order mark,
-    /// because data may have been encrypted with that.
+    /// itself, the secret without surrounding white space, and the content of the secret's file with its byte order
+    /// mark. Existing data may have been encrypted with that last variant.
     pub fn spellings(&self) -> Vec<&str> {
         let secret = self.expose();
         let mut spellings = vec![secret, secret.trim_end(), secret.trim()];

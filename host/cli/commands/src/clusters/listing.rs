@@ -87,7 +87,7 @@ impl ClusterFilter {
         let mut all = Vec::new();
         for cluster in self.clusters(session).await? {
             let reply = match session.api.call(call(&cluster)).await {
-                // The cluster was deleted after it was listed.
+                // Skip a cluster that answers 404: it was deleted after the list of clusters was read.
                 Err(error) if error.status() == Some(404) && self.one().is_none() => continue,
                 reply => reply?,
             };

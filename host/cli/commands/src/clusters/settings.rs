@@ -53,7 +53,7 @@ pub struct Changes {
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     failover_after: Option<u32>,
-    /// Replace no master while more than this percentage of a large cluster does not answer
+    /// Suspend automatic failover while more than this percentage of a large cluster's nodes do not answer
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     safe_mode_percent: Option<u32>,
@@ -65,7 +65,7 @@ pub struct Changes {
     #[arg(long, value_name = "N|auto|off")]
     #[serde(skip_serializing_if = "Option::is_none")]
     failover_max_lag: Option<MaxLag>,
-    /// How long automatic plans leave a moved slot alone, in milliseconds
+    /// How long automatic rebalancing waits before it moves the same slot again, in milliseconds
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     move_cool_down_ms: Option<u64>,
@@ -140,7 +140,7 @@ fn excluded(text: &str) -> Result<SlotSet, InvalidSlots> {
     }
 }
 
-/// Makes a call that answers with a cluster's settings, and prints them.
+/// Makes an API call that returns a cluster's settings, and prints those settings.
 pub(super) async fn print(
     session: &Session,
     call: Call<Envelope<AnySettings>>,

@@ -43,7 +43,7 @@ pub struct DemoArgs {
     /// Create the demo's temporary directory, and remove it when stdin is closed
     #[arg(long, hide = true)]
     janitor: bool,
-    /// Be the web server of a site
+    /// Run as the web server of one of the demo's sites, listening at this address
     #[arg(long, hide = true, value_name = "IP:PORT")]
     web_server: Option<SocketAddr>,
     /// Exit when the process with this PID exits

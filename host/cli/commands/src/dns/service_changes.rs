@@ -62,8 +62,8 @@ pub struct ServiceChanges {
     /// What to do if the provider has no lines: create only the records of `default`, or refuse
     #[arg(long, value_name = "default|refuse", hide_possible_values = true)]
     without_lines: Option<WithoutLines>,
-    /// Turn on survivor mode, which keeps the service's lines served while the group has no quorum; the value is how
-    /// often each site renews its heartbeat in the zone, or `off`
+    /// Turn on survivor mode, in which sites fail over the service's DNS records while the group has no quorum; the
+    /// value is how often each site renews its heartbeat record in the zone, or `off`
     #[arg(long, value_name = "DURATION|off", value_parser = survivor)]
     survivor: Option<Value>,
     /// The longest acceptable outage for clients after the loss of a site; a longer forecast is reported as a risk

@@ -24,7 +24,8 @@ pub struct SiteChanges {
     /// Another member at the site, for forecasts and evacuations; the flags replace the whole list
     #[arg(long = "other-member", value_name = "ID|none", value_delimiter = ',', value_parser = number)]
     other_members: Vec<Value>,
-    /// A name whose fixed records may go down with the site; the flags replace the whole list
+    /// A domain name whose manually defined records may become unreachable when the site is down; the flags replace the
+    /// whole list
     #[arg(long = "own-name", value_name = "NAME|none", value_delimiter = ',', value_parser = own_name)]
     own_names: Vec<Value>,
     /// The accepted differences between this site's web servers and those of other sites, by the ids that

@@ -7,7 +7,7 @@ use portolan_types::Joined as _;
 use crate::table::{labelled_table, word};
 use crate::{ClientError, Run, Session};
 
-/// Which health checks to show.
+/// The arguments that select the health checks for which the members' votes are shown.
 #[derive(Debug, Args)]
 pub struct Votes {
     /// Show only checks whose site, service or address contains this text

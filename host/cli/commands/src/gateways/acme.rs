@@ -52,7 +52,7 @@ pub struct Hook {
     /// The record's name, _acme-challenge.DOMAIN; with KEY_AUTH, the domain [default: from CERTBOT_DOMAIN]
     #[arg(value_name = "NAME", requires = "value")]
     name: Option<String>,
-    /// The record's value; with KEY_AUTH, the token [default: from CERTBOT_VALIDATION]
+    /// The TXT record's value, or the challenge token if KEY_AUTH is given [default: from CERTBOT_VALIDATION]
     // Allow a leading hyphen in this argument: an ACME challenge value is base64url, so one in 64 begins with a hyphen
     // and would be taken for a flag.
     #[arg(value_name = "VALUE", allow_hyphen_values = true)]

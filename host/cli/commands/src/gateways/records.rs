@@ -10,8 +10,8 @@ use serde_json::{Map, Value};
 
 use crate::gateways::error::GatewayError;
 
-/// The body of `GET` and `PUT /api/v1/dns/zones/{zone}/records`. Unlike the API's own `RecordsView`, it keeps the
-/// fields of a later release, which a gateway must write back.
+/// The body of `GET` and `PUT /api/v1/dns/zones/{zone}/records`. Unlike the API's own `RecordsView`, it preserves
+/// unknown fields from a newer server, because a gateway must send them back when it writes the records.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "RecordsBody", into = "RecordsBody")]
 pub struct Records {

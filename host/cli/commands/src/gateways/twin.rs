@@ -131,7 +131,7 @@ impl Daemon for Twin {
         Ok(())
     }
 
-    /// Always returns false, like a daemon that is too old to patch a record set.
+    /// Always returns false ("not supported"), to simulate a daemon that is too old to patch a record set.
     async fn patch(&self, _: &ZoneName, _: &RecordKey, _: &SetPatch) -> Result<bool, GatewayError> {
         Ok(false)
     }

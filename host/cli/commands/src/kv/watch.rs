@@ -14,7 +14,8 @@ use crate::{ClientError, Session};
 
 /// The pause before the next attempt to connect.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// A connection that is silent for this long counts as lost. A server reports its progress far more often.
+/// A watch connection that receives nothing for this long counts as lost. The server sends progress messages far more
+/// often, even when no key changes.
 const SILENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Changes<'a> {

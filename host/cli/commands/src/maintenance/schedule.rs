@@ -71,7 +71,8 @@ fn shard_fault(shard: &ShardView) -> Option<String> {
     Some(format!("is migrating the slots {slots}"))
 }
 
-/// Describes a master that has no replica to promote before its restart, if the cluster has such a master.
+/// Returns a message about a master that cannot be failed over before it is restarted, because its shard has no replica
+/// that can be promoted. `None` if the cluster has no such master.
 pub(crate) fn lone_master(cluster: &ClusterView, skipped: &[NodeAddr]) -> Option<String> {
     let is_promotable =
         |it: &NodeView| it.role == Role::Slave && !it.drained && it.priority != Some(0);

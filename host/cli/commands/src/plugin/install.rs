@@ -125,7 +125,7 @@ fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff)
         lines.push(format!("kind: {}, was {kind}", plugin.kind()));
     }
     // Compare the links and licences of the two plugin versions only if the member knows the old version's whole
-    // manifest. It does not while it still waits for that version's `.wasm` file.
+    // manifest. The manifest is not known while the member is still waiting for that version's `.wasm` file.
     if old.world.is_some() {
         lines.extend(facts::moved(&old.provenance, &new.provenance()));
     }

@@ -46,8 +46,9 @@ fn write(file: &Path, package: &Package) -> io::Result<()> {
     fs::write(file, &package.component)?;
     match &package.signature {
         Some(text) => fs::write(beside, text),
-        // Delete the signature of an earlier version, because the new, unsigned plugin would fail verification against
-        // it. The signature of the same bytes stays: the user may have made it.
+        // Delete the signature file of an earlier version, because the new, unsigned plugin would fail verification
+        // against it. If the plugin file's content has not changed, the signature file stays, because the user may have
+        // signed the plugin.
         None if has_stale_signature => fs::remove_file(beside),
         None => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! A command's calls, and how it prints their answers.
+//! Sends the API calls of a command-line command, and prints their answers.
 
 use console::Term;
 use portolan_api_types::Call;
@@ -79,7 +79,7 @@ impl Session {
         }
     }
 
-    /// Prints `sentence` to confirm a change, or the answer with `--json`.
+    /// Prints `sentence` to confirm a change. With `--json`, prints the server's JSON response instead.
     pub fn confirm<A: DeserializeOwned>(
         &self,
         reply: &Reply<A>,

@@ -47,7 +47,8 @@ pub enum SiteCommand {
     /// Manage site resources, which a plugin moves with their site, such as PostgreSQL under Patroni
     #[command(subcommand)]
     Resource(ResourceCommand),
-    /// Add HTTP calls and approvals to plans, calls after a loss, and checks to forecasts
+    /// Add HTTP calls and approvals to a site's evacuation and return, HTTP calls after a site is lost, and checks to
+    /// the prediction of a site's loss
     #[command(subcommand)]
     Hook(HookCommand),
     /// Store the secrets that hooks send

@@ -82,7 +82,7 @@ pub enum PlanCommand {
     /// Carry out a proposed plan
     #[command(alias = "apply")]
     Start(Followed),
-    /// Stop a plan once the handovers and the call that are under way have ended
+    /// Pause a plan once any master handovers or hook call in progress have ended
     Pause(Selected),
     /// Continue a paused plan, or try its failed step again
     Resume(Followed),
@@ -92,7 +92,7 @@ pub enum PlanCommand {
     Approve(Followed),
     /// Deny the approval that a plan waits for, which fails its step
     Reject(Selected),
-    /// Roll a plan back, with a new plan in the other direction
+    /// Undo a site's evacuation or return plan, with a new plan in the other direction
     Rollback(Followed),
 }
 

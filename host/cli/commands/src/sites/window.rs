@@ -48,7 +48,8 @@ pub struct WindowChanges {
     /// The site that the window takes out of service
     #[arg(long)]
     site: Option<String>,
-    /// `evacuate` moves everything, `drain` only the lines, and `drill` moves everything away and back
+    /// `evacuate` moves everything away from the site, `drain` moves only its ISP lines, and `drill` moves everything
+    /// away and back
     #[arg(long, value_name = "evacuate|drain|drill", value_parser = word::<WindowAction>)]
     action: Option<WindowAction>,
     /// The time of a one-off window, such as '2031-03-09 02:00'

@@ -14,7 +14,8 @@ use crate::topology::{Role, Topology};
 /// master.
 pub(super) const NOBODY: &str = "0000000000000000000000000000000000000000";
 
-/// Whether a node's `INFO` shows that it follows the made-up master that keeps it from its real one.
+/// Whether a node's `INFO` shows that its replication is on hold. Portolan stops a Kvrocks replica from replicating by
+/// pointing it at a master that does not exist.
 pub(super) fn is_held(info: &str) -> bool {
     field(info, "master_port") == Some("0")
 }

@@ -157,7 +157,8 @@ impl Kvrocks {
         let compared = async {
             let (ours, latest) = self.poll(replica, from, PAGE).await?;
             let page = LogPage::of(&ours, &self.batches(master, from, PAGE).await?);
-            // Stop at the replica's latest sequence number: the log of a linked replica grows as fast as it is read.
+            // Stop comparing at the replica's latest sequence number. The log of a replica that is connected to its
+            // master may grow as fast as it is read, so the comparison might never end.
             Ok(LogPage { next: page.next.filter(|next| *next <= latest), ..page })
         };
         match compared.await {

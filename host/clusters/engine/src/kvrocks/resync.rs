@@ -13,8 +13,9 @@ use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::topology::{Role, Topology};
 
-/// How many no-op writes are added to a replica's log to push its sequence number past its master's. Kvrocks then
-/// copies all data from the master again. The number exceeds what a master writes while the replica connects.
+/// How many no-op writes are added to a replica's log to push its sequence number past its master's, which makes the
+/// Kvrocks replica copy all data from the master again. The number is larger than the number of writes that a master
+/// accepts while the replica connects.
 const LEAD: u32 = 100_000;
 /// The most batches of filler writes that are logged to get a replica's sequence number ahead of its master's, which
 /// forces a full copy.
@@ -23,8 +24,8 @@ const BATCHES: usize = 50;
 const NO_COMMAND: &str = "unknown command";
 
 impl Kvrocks {
-    /// Forces a full copy by padding the replica's log beyond its master's. Returns the sequence number of the last
-    /// padding.
+    /// Forces a full resynchronisation by adding filler writes to the replica's log until it is ahead of its master's.
+    /// Returns the sequence number of the last filler write.
     pub(super) async fn force_full_sync(
         &self,
         replica: &NodeAccess,

@@ -96,7 +96,8 @@ impl Profile {
             .unwrap_or_else(|| hidden("users", "+acl|list")),
             both(&self.modules, &master.modules, modules)
                 .unwrap_or_else(|| hidden("modules", "+module|list")),
-            // Compare commands only within one release: different releases have different commands anyway.
+            // Compare the two servers' lists of commands only if they run the same release, because different releases
+            // have different commands anyway.
             both(&self.commands, &master.commands, |ours, theirs| {
                 match self.version == master.version {
                     true => commands(ours, theirs),
@@ -142,8 +143,9 @@ impl Profile {
         differences.into_iter().map(|it| it.name).collect()
     }
 
-    /// Reports a replica that has too little room for the data. A replica ignores its limit until it becomes a master.
-    /// A limit no lower than the master's is not reported, because a cache is normally full.
+    /// Reports a replica that has too little memory for the data. A replica ignores its memory limit until it becomes a
+    /// master, so the problem would show only after a failover. A limit at least as high as the master's is not
+    /// reported, because it is normal for a cache to be full.
     fn lack_of_room(&self, master: &Self) -> Option<Difference> {
         let needed = self.room.used.max(master.room.used);
         let is_lower = |limit: &u64| master.room.limit.is_none_or(|it| *limit < it);

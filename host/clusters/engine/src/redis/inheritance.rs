@@ -16,7 +16,7 @@ use crate::topology::{Pushed, Role, Topology, TopologyNode};
 impl Redis {
     /// Before a replica is promoted, tells it which of its master's slots have migrated to another shard, if a node of
     /// that shard confirms the move. Otherwise the promoted replica would claim those slots, and the other shard would
-    /// delete its keys in them.
+    /// lose the slots and delete their keys.
     pub(super) async fn disclaim_lost_slots(
         &self,
         replica: &NodeAccess,

@@ -107,7 +107,8 @@ impl Redis {
         let ids = open.into_iter().filter_map(|it| it.id);
         let commands = Vec::from_iter(ids.map(|id| command(&["CLUSTER", "FORGET", &id])));
         match self.links.run(node, commands).await {
-            // `CLUSTER FORGET` is refused if the handshake has completed meanwhile, because its provisional id is gone.
+            // `CLUSTER FORGET` is refused if the handshake with the peer has completed meanwhile, because the peer's
+            // temporary handshake id no longer exists. That is not an error.
             Err(NodeError::Refused(_)) => Ok(()),
             forgotten => forgotten,
         }

@@ -1,8 +1,9 @@
 //! Keeps a half-moved slot consistent when the source of its migration is replaced.
 //!
-//! A Redis replica is not told that a slot is *migrating*. Promoted without that mark, it tells clients that the moved
-//! keys do not exist, and lets them create those keys again. Also, a target ignores gossip about a slot that it
-//! imports, so it keeps waiting for the old source.
+//! A Redis replica is not told that a slot of its master is *migrating*. If it is promoted without that mark, it tells
+//! clients that the already moved keys do not exist, and lets them create those keys again. Also, the migration's
+//! target ignores gossip about a slot that it is importing, so it does not learn of the new source and keeps waiting
+//! for the old one.
 
 use std::time::Duration;
 
@@ -29,8 +30,8 @@ const MARK_SOURCE: Duration = Duration::from_secs(1);
 
 impl Redis {
     /// Builds the `SETSLOT MIGRATING` commands that let a promoted replica continue its old master's slot migrations. A
-    /// slot is included if the migration's target lists it as importing. Other nodes are not asked, because Redis also
-    /// lists a slot as importing if it finds keys of that slot at startup, as from an old snapshot.
+    /// slot is included only if the migration's target node lists it as importing. That state proves nothing on other
+    /// nodes, because Redis also sets it for a slot whose keys it finds at startup, such as in an old snapshot.
     pub(super) async fn marks_for(
         &self,
         replica: &NodeAccess,
@@ -50,8 +51,8 @@ impl Redis {
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Tells a master the new owner of each slot that it imports, if the previous owner was replaced. Also clears
-    /// importing and migrating marks that are left over from finished migrations.
+    /// Tells a master which node now owns each slot that the master is importing, if the slot's previous owner was
+    /// replaced. Also clears importing and migrating marks that are left over from finished migrations.
     pub(super) async fn follow_sources(
         &self,
         node: &NodeAccess,
@@ -77,7 +78,8 @@ impl Redis {
                 pushed = Pushed::Changed;
             }
         }
-        // A source that was down when its slot was assigned to the target still has the migrating mark, so clear it.
+        // If a migration's source node was down when the slot was assigned to the target node, the source still lists
+        // the slot as migrating. Clear that state.
         let gone = view.me().migrating.common(&topology.migrated).without(&view.me().slots);
         for slot in gone.iter().filter(|_| view.me().role == Role::Master) {
             self.execute(node, &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]).await?;
@@ -139,8 +141,8 @@ impl Redis {
         self.execute(node, &["FLUSHDB"]).await.map(|()| true)
     }
 
-    /// Tells the target of a migration that `source` owns a slot that it imports. Returns whether the target had to be
-    /// told.
+    /// Tells a migration's target node that `source` is the owner of a slot that the target is importing. Returns
+    /// whether the target had to be told.
     async fn name_source(
         &self,
         target: &NodeAccess,

@@ -58,7 +58,8 @@ enum OldMaster {
 /// A replica that is about to take over.
 struct Successor {
     view: GossipView,
-    /// Whether the replica should try an election before a `TAKEOVER`.
+    /// Whether the replica should first try to win a cluster election, before it is promoted without one by `CLUSTER
+    /// FAILOVER TAKEOVER`.
     tries_election: bool,
     /// The running slot migrations, each with its slots and its target node. The replica has to continue those of its
     /// master after the takeover. See [`Topology::imports`].
@@ -157,11 +158,12 @@ impl Redis {
             theirs => !ours.shares_history_with(&theirs?),
         };
         if !ours.is_linked && has_restarted {
-            // Keep the replica from reconnecting during the failover: an election takes long enough for a full copy
-            // from the restarted master.
+            // Keep the replica from reconnecting during the failover. Otherwise the restarted master could overwrite
+            // the replica's data with a full copy before the election ends.
             let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
             if may_stay && may_have_writes && !self.fence_if_unwritten(old).await? {
-                // The replica stays disconnected until the leader has checked the master's data.
+                // The old master is back and may have accepted writes, so do not promote the replica. The replica stays
+                // disconnected until the leader has checked the master's data.
                 return Ok(Pushed::MasterIsBack);
             }
             let forced = self.force_failover(node, topology).await;
@@ -256,9 +258,9 @@ impl Redis {
         switched
     }
 
-    /// Waits until a new replica has learnt through gossip which slots its master serves. An earlier failover would
-    /// lose data on Valkey 9: the replica would claim only the slots in which it has keys, and the old master would
-    /// delete its own keys in them and keep the remaining slots.
+    /// Waits until a new replica has learnt through gossip which slots its master serves. A failover before that would
+    /// lose data on Valkey 9. The replica would claim only the slots in which it has keys, and the old master would
+    /// delete its keys in those slots while keeping the remaining slots.
     async fn hears_of_slots(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + GOSSIP;
         loop {
@@ -292,8 +294,9 @@ impl Redis {
                 return Err(replaced_by(addr.unwrap_or(&old.addr)));
             }
             let has_all = ours.has_caught_up_with(&theirs);
-            // A replica that has all of the old master's writes is ready only while that node is still a master: once
-            // it steps down, its replicas leave it a moment later.
+            // A replica that has all of the old master's writes counts as ready for promotion only while the old master
+            // still has the master role. Once the old master steps down, its replicas disconnect from it a moment
+            // later.
             if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
             }
@@ -354,8 +357,8 @@ impl Redis {
         self.fail_over(node, &["TAKEOVER"], marks, TAKE_OVER).await
     }
 
-    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. The commands in `marks` follow in the same
-    /// pipeline, so that no client's command runs in between.
+    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. The extra commands in `marks` are sent in the
+    /// same pipeline, so that no client's command runs between the failover command and them.
     async fn fail_over(
         &self,
         node: &NodeAccess,

@@ -240,7 +240,7 @@ impl Redis {
         )))
     }
 
-    /// Gives a master those of its slots that no node owns.
+    /// Makes a master claim the slots that the topology assigns to it and that no node currently owns.
     async fn claim(
         &self,
         node: &NodeAccess,
@@ -321,8 +321,8 @@ impl Redis {
         Ok(Pushed::Changed)
     }
 
-    /// Waits until a node that was introduced to others has heard of all of them and their slots, at most as
-    /// long as gossip may take.
+    /// Waits until a node that has just met the other nodes has learned of all of them and their slots through gossip.
+    /// Stops waiting after the time that gossip should need.
     async fn hears_of_all(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
         let slots = topology.members.iter().flat_map(|m| m.slots.ranges());
         let slots: SlotSet = slots.copied().collect::<Vec<_>>().into();
@@ -353,7 +353,7 @@ impl Redis {
         Ok(())
     }
 
-    /// Makes a node follow its master, as soon as it knows that master.
+    /// Makes a node replicate from `master`, as soon as the node has learnt of that master through gossip.
     async fn follow(
         &self,
         node: &NodeAccess,
@@ -437,8 +437,8 @@ impl Redis {
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
     let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();
-    // For a replica that Portolan has chosen for promotion, a master that was already removed from the topology also
-    // counts as the master of its own shard.
+    // A replica that Portolan has chosen for promotion may still follow a master that was already removed from the
+    // topology. Count that master as belonging to the replica's own shard.
     let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
     replaced.any(|member| Some(&member.id) == followed)
         || is_removed && topology.appointed.contains(id)

@@ -16,7 +16,8 @@ pub(super) enum Turn {
     /// could both pause the same master, and the first to give up would unpause it while the other still needs the
     /// pause.
     Replica,
-    /// At most two paused masters at a time in a cluster, so that a paused master waits for at most one other handover.
+    /// A permit to pause a master's writes for a handover. At most two masters of a cluster are paused at a time, so
+    /// that a paused master waits for at most one other handover.
     Pause,
     /// Allows only one promotion at a time in a cluster, because masters vote only once per epoch. It also keeps two
     /// replicas from taking over with the same epoch. Redis resolves such a collision later by raising one node's
@@ -26,8 +27,8 @@ pub(super) enum Turn {
 
 type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 
-/// The queues in which handovers wait for their permits. A queue exists only while it is in use. Clones share the
-/// queues.
+/// The semaphores that limit how many planned failovers (handovers) run at once. A semaphore exists only while it is in
+/// use. Clones share the semaphores.
 #[derive(Clone, Default)]
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 

@@ -22,7 +22,7 @@ pub(super) struct Snapshot {
     pub(super) position: Option<Position>,
 }
 
-/// An append-only file. It does not record its replication id.
+/// The append-only file (AOF) of a simulated Redis server. It does not record the server's replication id.
 #[derive(Debug, Default)]
 pub(super) struct AppendOnlyFile {
     base: Keys,

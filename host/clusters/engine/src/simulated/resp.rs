@@ -5,7 +5,8 @@ use std::fmt::{self, Write as _};
 /// The name of a command, and its arguments.
 pub(super) type Command = Vec<String>;
 
-/// What a command returns. The error is the line that a client gets, with its code.
+/// The result of a command on a simulated server. The error is the error reply that the client receives, including its
+/// leading code such as `ERR`.
 pub(super) type Answer = Result<Reply, String>;
 
 pub(super) const OK: Answer = Ok(Reply::Status("OK"));

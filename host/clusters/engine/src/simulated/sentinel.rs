@@ -247,8 +247,8 @@ impl State {
         if is_free(sentinel) && agreeing >= sentinel.setup.quorum && has_majority {
             let others = self.servers.iter_mut().filter_map(|server| server.sentinel.as_mut());
             others.for_each(|other| other.voted_at = Some(now));
-            // Ignore a failure for lack of a suitable replica: the Sentinel tries again when its votes for this
-            // failover have expired.
+            // Ignore the error that no replica is suitable for promotion: the Sentinel tries the failover again once
+            // the votes cast for this attempt have expired.
             let _ = self.begin_failover(at, sentinel);
         }
     }

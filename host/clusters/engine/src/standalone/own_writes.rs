@@ -10,7 +10,8 @@ use crate::node::{ClusterState, Lineage, NodeAccess, NodeError, SHORTEST_WRITE};
 use crate::topology::{ReplicaHistory, Role, StrayWrites, Topology};
 
 impl Standalone {
-    /// How many writes a Redis or Valkey master has taken that its shard does not have, at most.
+    /// An upper bound on the number of writes that this Redis or Valkey master has accepted and that the rest of its
+    /// shard lacks.
     pub(super) async fn own_writes(
         &self,
         node: &NodeAccess,
@@ -46,9 +47,9 @@ impl Standalone {
             .filter(|_| calls > 0 && (was_replica || shared.is_some()));
         let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
         let both = master.as_ref().zip(probe.lineage.as_ref());
-        // If the node was promoted while it replicated the current master, count its writes from the offset of that
-        // promotion. This happens when a promotion command waits in a stalled replica's socket, and runs after the
-        // failover was cancelled.
+        // If the node was promoted while it was a replica of the current master, count its own writes from the
+        // replication offset of that promotion. Such a promotion happens when the command waits in a stalled replica's
+        // socket, and runs only after the failover was cancelled.
         let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {

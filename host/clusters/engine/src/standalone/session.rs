@@ -25,7 +25,8 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-change";
-/// How many times a change to a node is attempted if concurrent changes to that node close its connection.
+/// How many times a change to a node is attempted. A retry is needed when a concurrent change to the same node closes
+/// this change's connection.
 const ATTEMPTS: usize = 4;
 /// The length of a fence's `CLIENT PAUSE`, in milliseconds. A fence should last until Portolan lifts it, but a pause
 /// needs a timeout, so this is a year.
@@ -83,9 +84,9 @@ impl Standalone {
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
-            // The restarted server is slow to answer, so pause its writes briefly. The pause is left to expire, because
-            // `CLIENT UNPAUSE` would also end any other pause. An error from this `CLIENT PAUSE` is ignored, because
-            // the main pause below would fail too.
+            // The restarted server is slow to answer, so pause its writes briefly while waiting. The pause is left to
+            // expire, because `CLIENT UNPAUSE` would also end any other pause. An error from this `CLIENT PAUSE` is
+            // ignored, because the longer pause that this function sends later would fail too.
             Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
@@ -94,8 +95,9 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
-            // The server's settings lack the id that Portolan stored there, so the server can be identified only by its
-            // data. While the data is loading, renew the write pause and have the caller retry.
+            // The server's settings no longer contain the node id that Portolan stored in them, so only its data can
+            // show whether it is the expected node. While it is still loading that data, renew the write pause and have
+            // the caller retry.
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
@@ -309,10 +311,10 @@ impl Session<'_> {
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
         if !self.before.is_fenced {
-            // Before fencing the master, write the new topology version and close the connections on which Portolan is
-            // making other changes to this node. The controller completes a handover as soon as it sees the fence, so a
-            // concurrent update to an older topology, which would lift the fence, must be stopped first. When that
-            // update retries, it finds the new version.
+            // Before fencing the master (blocking its writes), store the new topology version on it and close
+            // Portolan's other connections that are changing it. One of those could be applying an older topology,
+            // which would lift the fence after the controller has seen it and completed the handover. When such an
+            // update retries, it finds the newer version.
             self.send(self.mark.commands()).await?;
             self.close_other_sessions().await?;
         }

@@ -133,8 +133,8 @@ async fn start(rig: &Rig<'_>, transfer: &Transfer) -> ScenarioResult {
     ensure(STEP, started == Ok(Started::Accepted), || format!("{started:?}"))
 }
 
-/// Completes a slot migration as the cluster controller does: gives the moved slots their new owner in the topology,
-/// and requests the migration of the rest again. The topology is not sent to the nodes.
+/// Completes a slot migration as the cluster controller does: records the new owner of the moved slots in the topology,
+/// and starts another migration for the slots that have not moved yet. The topology is not sent to the nodes.
 async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> ScenarioResult {
     const STEP: &str = "carrying a migration on";
     let mut deadline = Instant::now() + PATIENCE;

@@ -159,7 +159,8 @@ impl<'a> Rig<'a> {
         })
     }
 
-    /// The nodes of a topology without the dead ones, about which the other nodes may report anything.
+    /// The nodes of a topology that are alive. Dead nodes are left out, because a test cannot rely on what the other
+    /// nodes report about them.
     fn of_the_living(&self, topology: &Topology) -> Vec<TopologyNode> {
         let dead = |id: &NodeId| self.nodes.iter().any(|node| node.id == *id && !node.is_alive);
         let living = topology.members.iter().filter(|member| !dead(&member.id));

@@ -29,7 +29,7 @@ pub async fn a_fresh_node_is_fit(stage: &dyn Stage) -> ScenarioResult {
     Ok(())
 }
 
-/// A wrong password has its own error, and the right password works after it.
+/// Checks that a wrong password fails with a specific error, and that the right password still works afterwards.
 pub async fn a_wrong_password_is_named(stage: &dyn Stage) -> ScenarioResult {
     const STEP: &str = "a wrong password";
     let node = stage.node().await;

@@ -13,8 +13,8 @@ use crate::slots::{SlotRange, SlotSet};
 /// A key, preceded by its slot so that keys sort by slot.
 type SlotKey = (u16, Arc<str>);
 
-/// One change to a node's data. Changes are compared by identity, so two logs have the same change only if one has
-/// copied it.
+/// One change to a simulated node's data. Changes are compared by object identity, not by content, so two nodes' logs
+/// contain the same change only if it was replicated.
 #[derive(Debug)]
 enum Mutation {
     Put(SlotKey, Arc<str>),

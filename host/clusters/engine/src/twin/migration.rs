@@ -16,8 +16,8 @@ use crate::topology::Role;
 
 /// How long the source node of a simulated slot migration waits for an answer from the target node.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The time that a migration without keys takes, and that any other takes after its last key. A guess, not recorded
-/// from Kvrocks.
+/// The time that a simulated slot migration still takes after its last key has moved, or in total if it has no keys.
+/// The value is a guess, not measured on Kvrocks.
 const LEAST: Duration = Duration::from_millis(20);
 
 impl TwinNetwork {
@@ -185,8 +185,8 @@ impl TwinNode {
         }
     }
 
-    /// Aborts a running import. A running master deletes the keys that have arrived; this is a guess, not recorded from
-    /// Kvrocks.
+    /// Aborts a running import of slots. If the node is a running master, it deletes the keys that have arrived. That
+    /// deletion is a guess at Kvrocks's behaviour, not recorded from a real server.
     pub(super) fn abort_import(&mut self) {
         let deletes = self.role() == Role::Master && self.liveness != Liveness::Down;
         let import = self.run.import.as_mut();

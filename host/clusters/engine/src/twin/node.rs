@@ -113,7 +113,7 @@ pub(super) struct TwinNode {
     pub(super) has_topology_on_disk: bool,
     /// Whether the node is kept from its master, by a topology that names a master that does not exist.
     pub(super) is_held: bool,
-    /// Identifies the node's process, and grows with each start.
+    /// A counter that grows with each start of the node, and so identifies its current process.
     pub(super) starts: u64,
     /// A generation counter that grows whenever the node closes the connections of its replicas.
     pub(super) feed: u64,
@@ -247,7 +247,7 @@ impl TwinNode {
         slots
     }
 
-    /// Whether the node accepts a topology, and what the result would be.
+    /// Whether the node would accept a pushed topology, and with which result. Changes nothing.
     pub(super) fn considers(
         &self,
         id: &NodeId,

@@ -17,8 +17,9 @@ use crate::probed::ProbeResult;
 /// The running checks of whether a node is silent, by node. Each task returns true if its node does not answer.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
-/// After how many missed probes the leader speeds up a failover by overlapping the two probes that remain. `None` if
-/// probes never overlap: `failover_after` is below 3, or the options leave a pause between probes.
+/// The number of missed probes after which the leader runs the last two probes before a failover concurrently, to fail
+/// over sooner. `None` if probes never overlap: either `failover_after` is below 3, or the options leave a pause
+/// between probes.
 fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     let are_back_to_back = options.probe_timeout() >= options.probe_interval().mul_f64(RECHECK);
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)

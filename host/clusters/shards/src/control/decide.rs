@@ -122,14 +122,14 @@ pub(super) struct RoundPlan {
     pub(super) refusals: Vec<(usize, Message)>,
     /// Restarted masters whose data the leader trusts from this probe round on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
-    /// Masters that may have less data than their replicas, at present or when they return.
+    /// Masters that may have less data than their replicas, either now or, if they are down, once they come back.
     pub(super) suspects: Vec<NodeId>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
     unchecked: Vec<NodeId>,
     /// Replicas that were promoted outside Portolan. They are not demoted until it is known whether their master is
     /// down.
     undecided: Vec<NodeId>,
-    /// Replicas that were chosen as masters, and have not taken over.
+    /// The replicas that were chosen to become their shard's master, but have failed to take over that role.
     failed_successors: Vec<NodeId>,
     /// Replicas whose full copy may have come from a master that had lost data.
     spoilt_copies: Vec<NodeId>,

@@ -117,8 +117,8 @@ impl ExitWatchers {
                     .remove(&node.id)
                     .filter(|it| it.addr == node.addr && !it.task.is_finished());
                 let watcher = match (node.role, seen) {
-                    // Start a new watcher task if the leader has ordered the old one to block this node's writes. The
-                    // node is the master again, so that order must be cancelled.
+                    // Replace the watcher task if the leader has ordered it to block this node's writes. The node has
+                    // become the master again, so that order no longer applies, and replacing the task cancels it.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
                         .or_else(|| {
@@ -171,7 +171,8 @@ impl Context {
         let (context, node, expected, ordered) =
             (self.clone(), master.clone(), process.clone(), Arc::clone(&order));
         let watch = async move {
-            // Watch only a master that has just answered, because only then does a failed connection indicate an exit.
+            // Watch a master for an exit only if it has just answered a probe. Only then does a failed connection show
+            // that its process has exited.
             if has_answered
                 || Box::pin(context.nodes.probe(&own, &node))
                     .await
@@ -299,8 +300,8 @@ async fn react_to_exit(
         join_all(replicas.into_iter().map(|node| holder.hold(&cluster, node))).await;
         wake_up.notify_one();
     };
-    // Fence the master as soon as it is back. Otherwise its new writes could hide a data loss, or be lost in the
-    // failover.
+    // Block the master's writes as soon as it has restarted. Otherwise its new writes could hide a data loss, or be
+    // lost in the failover.
     let fenced = async {
         let mut checked_at = None;
         while let Err(NodeError::Unreachable(_) | NodeError::Loading) =
@@ -309,7 +310,8 @@ async fn react_to_exit(
             let turn = nodes.pace.lock().await;
             sleep(RETURN.0).await;
             drop(turn);
-            // The cluster is decoded only when it has changed.
+            // Check whether Portolan still manages the cluster only if the cluster's revision has changed, to avoid
+            // decoding its document each time.
             let revision = nodes.store.revision(&cluster_ref).await.ok();
             if std::mem::replace(&mut checked_at, revision) != revision
                 && nodes.store.is_let_go(&cluster_ref).await

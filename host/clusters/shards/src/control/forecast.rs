@@ -24,8 +24,8 @@ use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::survey::Survey;
 
-/// The forecast of a site's loss caps `failover_after` at this value. More probes before a failover change its time but
-/// not its outcome.
+/// When the loss of a site is simulated, `failover_after` (the number of missed probes before a failover) is capped at
+/// this value. A higher number would only delay the failover, not change its outcome.
 const MAX_FAILOVER_AFTER: u32 = 3;
 /// The most probe rounds that the forecast of a site's loss simulates. A failover settles within half as many, but a
 /// master at another site that refuses writes may never settle.

@@ -24,7 +24,7 @@ const FAILURE_COUNTS: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy, Default)]
 struct Streak {
     count: u32,
-    /// When the first and the latest counted probe round of the streak began.
+    /// The start times of the first and the latest probe round that were counted in this run of consecutive results.
     times: Option<(Instant, Instant)>,
 }
 
@@ -53,14 +53,16 @@ struct NodeHealth {
     /// Whether the node's address has accepted a connection during the current run of missed probes. A stalled server
     /// stops accepting once its listen queue is full.
     has_accepted: bool,
-    /// The consecutive probes in which the node, as a replica, lacked many of its master's keys or had another history.
+    /// The consecutive probes in which the node, as a replica, lacked many of its master's keys or had a different
+    /// replication history than its master.
     unlike_master: Streak,
     /// When the node's last resynchronisation completed.
     resynced_at: Option<Instant>,
     /// The consecutive probes in which the node, as a master, refused writes.
     refusals: Streak,
     stable: Streak,
-    /// The consecutive probes in which the node was the chosen master of a replica set but had not taken the role yet.
+    /// Counts the probes in a row in which the node had been chosen as the new master of a replica set, but did not
+    /// report the master role yet.
     appointed: Streak,
     /// When the node last failed to take over, so that its promotion was reverted.
     failed_at: Option<Instant>,
@@ -139,8 +141,8 @@ impl ProbeHistory {
         self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
-    /// Accepts `reading` as the baseline for a master's data, against which later losses are detected. It comes from a
-    /// restarted master whose data was checked, or from a previous leader.
+    /// Accepts `reading` (a master's process id and sequence number) as the baseline against which later data losses
+    /// are detected. The reading comes from a restarted master whose data was checked, or from a previous leader.
     pub(super) fn trust(&mut self, id: &NodeId, reading: DataReading) {
         if self.reading(id).is_some() {
             // Forget the full copies in progress, so that they are started again. A copy that began before the master's
@@ -164,12 +166,13 @@ impl ProbeHistory {
         self.nodes.get(id).map(read).unwrap_or_default()
     }
 
-    /// A node's last known data; none if it has never answered.
+    /// What the probes last showed of a node's data, such as its replication position; none if the node has never
+    /// answered.
     pub(super) fn reading(&self, id: &NodeId) -> Option<&DataReading> {
         self.nodes.get(id)?.reading.as_ref()
     }
 
-    /// Whether a node has been silent long enough to be replaced.
+    /// Whether a node has failed to answer probes for long enough to count as down and be replaced.
     pub(super) fn is_down(&self, id: &NodeId) -> bool {
         self.of(id, |node| node.is_down)
     }
@@ -198,7 +201,7 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().has_accepted = true;
     }
 
-    /// Whether the address of a node has accepted a connection since the node fell silent.
+    /// Whether a connection to a node's address has succeeded since the node stopped answering probes.
     pub(super) fn has_accepted(&self, id: &NodeId) -> bool {
         self.of(id, |node| node.has_accepted)
     }
@@ -305,8 +308,8 @@ impl ProbeHistory {
         self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }
 
-    /// Records that a node was told to make a full copy. `mark` is the value to pass to `has_resynced` to check for
-    /// completion, or `None` if the command failed.
+    /// Records that a replica was told to do a full resync from its master. `mark` is the value to pass to
+    /// `has_resynced` to check for completion, or `None` if the command failed.
     pub(super) fn resync_began(&mut self, id: &NodeId, mark: Option<u64>) {
         self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
     }
@@ -316,7 +319,7 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().resync = None;
     }
 
-    /// Forgets the resynchronisations of nodes that need none.
+    /// Stops tracking the resynchronisation of each node that no longer needs to be resynchronised.
     pub(super) fn forget_resyncs(&mut self, cluster: &Cluster) {
         for (_, node) in cluster.nodes().filter(|(_, node)| !node.needs_resync) {
             if let Some(health) = self.nodes.get_mut(&node.id)

@@ -21,7 +21,8 @@ pub(super) struct HoldState {
     /// a second meanwhile.
     pub(super) pending: BTreeSet<NodeId>,
     pub(super) held: BTreeSet<NodeId>,
-    /// The masters that are fenced until their data is checked, each with the topology version at which it was fenced.
+    /// The masters that are fenced (kept from taking writes) until their data is checked, each with the topology
+    /// version at which it was fenced.
     pub(super) fenced: BTreeMap<NodeId, u64>,
     /// The masters that were told to send no full copies, so that they cannot overwrite a replica that has more data.
     /// The value is the master's process id.
@@ -33,8 +34,8 @@ pub(super) struct HoldState {
 pub(super) struct ReplicaHolds {
     nodes: Nodes,
     holds: Arc<Mutex<HoldState>>,
-    /// The nodes that were already asked whether a former leader left their replication blocked. The answers are in
-    /// `holds`.
+    /// The nodes that were already asked whether an earlier Portolan leader stopped their replication and left it
+    /// stopped. The answers are in `holds`.
     recalled: Arc<Mutex<BTreeSet<NodeId>>>,
     /// When each replica was last told to stop replicating.
     held_at: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
@@ -49,8 +50,8 @@ impl ReplicaHolds {
         self.holds.lock().clone()
     }
 
-    /// Asks each node once for the restrictions on replication that its probe does not show, so that this leader can
-    /// lift those that a former leader imposed.
+    /// Asks each node once whether Portolan has blocked its replication in a way that probes do not show. This lets the
+    /// current leader lift blocks that a former leader has set.
     pub(super) async fn recall(&self, cluster: &Cluster, seen: &[ProbeResult]) {
         let asked = cluster.nodes().zip(seen).filter_map(|((_, node), seen)| {
             let probe = seen.as_ref().ok().filter(|it| it.lineage.is_some())?;
@@ -71,15 +72,15 @@ impl ReplicaHolds {
         join_all(Vec::from_iter(asked)).await;
     }
 
-    /// Forgets which restrictions on replication and writes the nodes have, so that every node is asked again. Used
-    /// after restrictions were lifted by other code than the probe rounds.
+    /// Forgets which nodes have their replication or writes blocked by Portolan, so that every node is asked again.
+    /// Used after code outside the probe rounds has lifted such blocks.
     pub(super) fn forget_all(&self) {
         *self.holds.lock() = HoldState::default();
         self.recalled.lock().clear();
     }
 
-    /// Marks a node's restrictions on replication as unknown after a failed command: a command whose answer is lost may
-    /// have been carried out.
+    /// Forgets whether Portolan has blocked a node's replication, after a command to the node has failed. A command
+    /// whose reply was lost may still have been carried out.
     fn doubt(&self, node: &Node) {
         self.recalled.lock().remove(&node.id);
     }
@@ -126,8 +127,9 @@ impl ReplicaHolds {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
-    /// Lets a replica follow its master again, given that the master was healthy at `probed_at`. Does nothing if the
-    /// replica was told to stop replicating after that time, because the master has then exited since.
+    /// Lets a replica replicate from its master again, given that the master was healthy at `probed_at`. Does nothing
+    /// if the replica was told to stop replicating after that time, because that means that the master has exited since
+    /// the probe.
     pub(super) async fn release(
         &self,
         desired: &DesiredTopology,

@@ -1,6 +1,6 @@
-//! Lifts the precautionary restrictions on replication and writes from all nodes when the last member shuts down
-//! cleanly, because no leader is left to lift them later. The last member may have no quorum, so it reads its local
-//! copy of the store.
+//! Portolan temporarily blocks replication or writes on database nodes as a precaution. This module lifts those blocks
+//! from all nodes when the last member shuts down cleanly, because no leader is left to do so later. The last member
+//! may have no quorum, so it reads its local copy of the store.
 
 use std::time::Duration;
 
@@ -15,8 +15,9 @@ use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
-/// The request that asks another member whether it will keep running. The last member to stop must unblock replication
-/// on the nodes. If several stop at once, each may do so, which is harmless.
+/// The request with which a stopping member asks another member whether it will keep running. The last member to stop
+/// must lift the blocks that Portolan has put on the database nodes' replication. If several members stop at once, each
+/// may lift them, which is harmless.
 const STAYS: &str = "shards/stays";
 /// How long the cleanup of the database servers may delay this member's shutdown.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -31,7 +32,8 @@ pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
 
 pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
-    // Skip the cleanup below feature level 4: older members cannot be asked whether they will keep running.
+    // Only the last member to shut down lifts Portolan's restrictions from the database nodes. Skip this below feature
+    // level 4, because members of older releases cannot be asked whether they will keep running.
     if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
         return;
     }

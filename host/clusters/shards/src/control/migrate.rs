@@ -29,7 +29,7 @@ use crate::store::ClusterStore;
 
 /// The pause before looking again at a running migration or at the queue.
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
-/// How long a migration that cannot start lets others go first, in milliseconds.
+/// How long a slot migration that cannot start is postponed, so that other queued migrations go first, in milliseconds.
 const POSTPONE_MS: u64 = 1_000;
 /// The message for a migration that takes very long. It names the Kvrocks settings that can make it finish.
 fn slow() -> Message {
@@ -63,8 +63,9 @@ pub(super) struct Migrator<'a> {
     /// The migration attempt whose target shard has not yet reported whether the slots arrived, and since when the
     /// leader has been waiting.
     unanswered: Mutex<Option<(AttemptId, Instant)>>,
-    /// A cluster revision at which no node had the saving of its topology switched off for a migration. While the
-    /// revision stays the same, there is no need to look for such nodes again.
+    /// Portolan may stop a node from saving its topology to disk during a slot migration. This is a cluster revision at
+    /// which no node was in that state, so there is no need to look for such nodes again while the revision stays the
+    /// same.
     restored_at: Mutex<Option<Revision>>,
 }
 
@@ -141,8 +142,9 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
-        // Raise the topology version if an attempt ends with an unknown outcome. A Kvrocks source that has sent the
-        // slots treats them as gone, and may delete their keys, until a new version confirms that it owns them.
+        // Raise the topology version if a migration attempt ends with an unknown outcome. A Kvrocks source that has
+        // sent the slots treats them as gone, and may delete their keys, until a newer topology confirms that it still
+        // owns the slots.
         let is_abandoned = !is_known
             && !cluster.document.uses_gossip()
             && matches!(
@@ -202,8 +204,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
         NextStep::Start { source, was_there, persists, receiver } => {
             let mut started = cluster.clone();
             started.change_node(&source, |node| node.is_volatile |= persists);
-            // Store the cluster even if it is unchanged, so that the start of this migration and a concurrently
-            // requested failover cannot both commit.
+            // Write the cluster's document even if it is unchanged. That causes a write conflict with a concurrently
+            // requested failover, so that the failover and the start of this migration cannot both commit.
             outcome.cluster = Some(started);
             (entry.started_at_ms, entry.reason) =
                 (Some(now_ms), entry.reason.take().filter(|_| entry.attempts > 0));

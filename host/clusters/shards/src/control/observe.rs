@@ -36,7 +36,8 @@ const LAST_LOOK: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 pub(crate) const COMPARE: Duration = Duration::from_secs(3);
-/// If the master has lost writes, the log comparison starts this many writes before the end of the shorter log.
+/// If a restarted master has lost writes, its replication log is compared with a replica's starting this many writes
+/// before the end of the shorter of the two logs.
 const OVERLAP: u64 = 1_000;
 
 /// What one probe round has found out about a cluster.
@@ -69,14 +70,15 @@ pub(super) struct Evidence {
     pub(super) has_accepted: bool,
     /// For how long a master that is down has certainly not answered.
     pub(super) silence: Duration,
-    /// Whether the whole site of a master that is down is lost.
+    /// Whether the shard's master is down together with the whole site that hosts it.
     pub(super) is_site_lost: bool,
-    /// Whether a master that is down may still be busy with a batch of a migration.
+    /// Whether a master that does not answer may only be busy transferring a batch of keys for a slot migration.
     pub(super) is_moving_keys: bool,
     /// Whether a Kvrocks master may be refusing writes only because a slot migration has just finished and the slots'
     /// new owner is not stored yet.
     pub(super) awaits_new_owners: bool,
-    /// Whether a silent master does not answer the pings of other nodes either.
+    /// For a master that does not answer Portolan's probes: whether it also fails to answer the pings of the other
+    /// nodes.
     pub(super) is_silent_for_peers: bool,
     /// For each replica of a replica set whose master may have failed, why it could not take over. Replicas that could
     /// are not listed.
@@ -84,7 +86,7 @@ pub(super) struct Evidence {
     /// Counts of the commands that a restarted master has executed since its start.
     pub(super) since_start: Option<SinceStart>,
     /// The comparison of each replica's keys with those of the restarted master. It is made only if the master has
-    /// accepted new writes, which hide whether it has lost data.
+    /// accepted writes since its restart, because its sequence number then no longer shows whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
     /// Whether a restarted master's keys must still be compared with those of a replica that is expected to answer
     /// again soon.
@@ -142,7 +144,7 @@ impl Observer<'_> {
         };
         let has_replica = shard.answering().next().is_some();
         // In a sharded cluster, a master without replicas is not treated as down, since no failover is possible. In a
-        // replica set it is, because Portolan reports its state to Sentinel clients.
+        // replica set, such a master is treated as down, because Portolan reports its state to Sentinel clients.
         let is_down =
             self.health.is_down(&master.id) && (has_replica || !self.cluster.mode.is_sharded());
         let restarted = seen.as_ref().ok().filter(|it| !self.health.is_trusted(&master.id, it));
@@ -260,8 +262,8 @@ impl Observer<'_> {
     }
 
     async fn is_silent(self, master: &Node, seen: &ProbeResult, silence: Duration) -> bool {
-        // If the wait for a silent master expired during this round, try to connect again: a network outage may have
-        // ended since the earlier attempt.
+        // The leader waits a while before it replaces a master that does not answer. If that wait ran out during this
+        // probe round, try to connect again, because a network outage may have ended since the earlier attempt.
         let patience = Patience::of(self.options, &self.cluster.settings).silent;
         let has_just_ended = self.health.silence(&master.id) < patience && silence >= patience;
         if has_timed_out(seen)
@@ -349,13 +351,15 @@ impl Observer<'_> {
             shard.shard.replaced.as_ref().map(|_| shard.shard.forks.taken_over_at());
         let known = self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
         let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-            // The master has lost writes, so compare the logs from well before the end of the shorter one. The latest
-            // entries may match even though earlier ones differ, if the replica reconnected briefly.
+            // The master has lost writes, so start comparing its log with the replica's well before the end of the
+            // shorter log. If the replica reconnected briefly, the latest entries may match even though earlier ones
+            // differ.
             (Some(known), _) if known > probe.sequence => {
                 Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
             }
-            // Compare a connected replica's log with the master's at the master's last position before its restart,
-            // since later entries would match anyway. If that position is unknown, skip connected replicas.
+            // For a connected replica, compare its log with the master's at the position that the master had reached
+            // before its restart. Later entries were copied from the restarted master, so they would match anyway. If
+            // that position is unknown, skip connected replicas.
             (known, true) => known,
             (_, false) => Some(u64::MAX),
         };

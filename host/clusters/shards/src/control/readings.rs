@@ -23,8 +23,8 @@ use crate::store::ClusterStore;
 /// How often the masters' sequence numbers are stored if the masters have accepted writes. A new process id or
 /// replication id is stored at once.
 const EVERY: Duration = Duration::from_secs(10);
-/// How often the masters' sequence numbers are stored if the masters seem to have sent only pings. The interval is long
-/// so that idle Redis or Valkey clusters cause few Raft writes.
+/// How often the masters' sequence numbers are stored if they seem to have grown only through replication pings,
+/// without client writes. The interval is long so that idle Redis or Valkey clusters cause few Raft writes.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
 
 /// How many identifiers of its data are kept for each shard. An identifier is a replication id, or the digest of a
@@ -134,7 +134,8 @@ pub(crate) async fn stored_readings(
     Readings::load(store, cluster_ref).await.by_master()
 }
 
-/// The reason to wait if a master was restarted, and the leader has not checked its data yet.
+/// If a master was restarted and the leader has not yet checked it for lost data, returns a message that explains why
+/// the caller must wait.
 pub(crate) async fn unchecked(
     store: &ClusterStore,
     cluster_ref: &ClusterRef,
@@ -153,13 +154,14 @@ pub(super) struct StoredReadings {
     /// digests of Kvrocks log entries. Includes values not yet written to the Raft store.
     histories: BTreeMap<u64, Vec<String>>,
     /// Limits how often each shard's Kvrocks master is asked for a digest of its log. The tuple holds the earliest time
-    /// of the next request, the process id last asked, and the sequence number of the last digest.
+    /// of the next request, the id of the server process that was last asked, and the sequence number of the last
+    /// digest.
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }
 
 impl StoredReadings {
-    /// Loads what the previous leader has stored.
+    /// Loads the masters' sequence numbers and process ids that the previous leader has stored.
     pub(super) async fn recall(
         store: &ClusterStore,
         cluster_ref: &ClusterRef,
@@ -268,8 +270,8 @@ impl StoredReadings {
         if !readings.are_due(&self.readings, age) {
             return;
         }
-        // The guard lets this write succeed only while the cluster exists, because nothing would delete the key
-        // afterwards.
+        // Write the masters' sequence numbers only if the cluster's document is unchanged. If the cluster had been
+        // deleted meanwhile, nothing would ever delete this key.
         let change = Txn::new()
             .guard(Space::Shards, keys::cluster(cluster_ref), stored.modified)
             .put(Space::Shards, keys::sequences(cluster_ref), encode(&readings));

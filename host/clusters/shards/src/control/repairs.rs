@@ -185,8 +185,8 @@ impl Repairer {
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-kept-copying-master-may", "{addr} cannot be kept from copying its master, which may have lost data: it {error}")),
             },
             Repair::Fence => {
-                // A failure to block the master's writes is ignored: the writes that it accepts meanwhile are still
-                // counted.
+                // Ignore a failure to block the master's writes: any writes that it goes on accepting are still
+                // included in the count of lost writes.
                 let _ = self.holder.fence(&desired.cluster, node).await;
                 RepairResult::Nothing
             }

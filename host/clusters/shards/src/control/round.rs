@@ -242,8 +242,8 @@ impl<'a> Rounds<'a> {
             options,
             is_upgraded: self.store.is_upgraded(),
             is_at_level_3: self.store.group.supports(portolan_consensus::Feature::Evidence),
-            // The first round compares full topologies, to find what the previous leader left behind. Later comparisons
-            // are staggered across clusters.
+            // The leader's first probe round compares each node's full topology with the stored one, to find changes
+            // that the previous leader left unfinished. Later comparisons are staggered across clusters.
             compares: self.count == 1
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
@@ -306,8 +306,8 @@ impl<'a> Rounds<'a> {
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
-    /// Caches a round's probe results for the Sentinel-compatible port and for predicting the effect of a site's loss.
-    /// The nodes' failover settings are read again if the cluster has changed or `compares` is true.
+    /// Caches a round's probe results, which are used to answer Sentinel clients and to predict the effect of a site's
+    /// loss. Also reads the nodes' failover settings again if the cluster has changed or the caller sets `compares`.
     async fn keep_answers(
         &mut self,
         probed: &Stored<Cluster>,
@@ -332,8 +332,8 @@ impl<'a> Rounds<'a> {
         kept.keep(self.cluster_ref, Some(NodeAnswers::new(cluster, seen, settings, reading)));
     }
 
-    /// Stores the leader's changes to the cluster together with their events, preceded by the pending events of the
-    /// probe history.
+    /// Stores the leader's changes to the cluster together with `events`. Events that earlier probes have queued, and
+    /// that are not stored yet, are written before them.
     async fn commit(
         &mut self,
         stored: &Stored<Cluster>,

@@ -46,8 +46,8 @@ impl Renewal {
 
 #[derive(Default)]
 pub(super) struct Sampler {
-    /// The encrypted key sample, as it is stored. A rotation of the cluster key skips it, because the next renewal
-    /// replaces it.
+    /// The sample of the master's database keys, encrypted as it is stored. A rotation of the cluster's encryption key
+    /// does not re-encrypt the sample, because the next periodic resampling replaces it anyway.
     pub(super) sealed: Option<String>,
     last: Option<Renewal>,
 }

@@ -15,8 +15,8 @@ use crate::probed::ProbeResult;
 /// Sentinels when it changes a node's role.
 const RECONNECT: Duration = Duration::from_secs(3);
 
-/// How often Sentinels are surveyed while they are too few for a quorum. They are still surveyed because an operator
-/// may lower the quorum.
+/// How often a replica set's Sentinels are queried while there are too few of them to reach their failover quorum. They
+/// are still queried because an operator may lower that quorum.
 const LEFTOVER_EVERY: Duration = Duration::from_secs(60);
 
 /// What is known of the Sentinels of a replica set.
@@ -28,7 +28,8 @@ pub(super) struct SentinelVerdict {
     pub(super) master: Option<NodeId>,
 }
 
-/// A survey of the Sentinels, with the topology version of the last failover before the survey began.
+/// The result of querying the Redis Sentinels, paired with the topology version of the last failover that happened
+/// before those queries began.
 type DatedSurvey = (SentinelSurvey, u64);
 
 #[derive(Default)]

@@ -27,7 +27,8 @@ pub(super) struct VoteRequests {
     group: Arc<dyn Group>,
     cluster_ref: ClusterRef,
     patience: Duration,
-    /// The vote requests that were started early, by master. Each returns the votes and the time at which it finished.
+    /// For each master that is about to count as down, a request already under way that asks the Raft voters whether
+    /// they reach it. Each returns their votes and the time at which it finished.
     early: parking_lot::Mutex<BTreeMap<NodeId, AbortOnDropHandle<(DownVotes, Instant)>>>,
 }
 
@@ -98,7 +99,8 @@ pub(super) async fn reaches(
     id: &NodeId,
 ) -> Option<bool> {
     let mut cluster = shards.store.here(cluster_ref).await.ok()??.document;
-    // Probe the node's whole shard: its replicas can show whether it still has its data.
+    // Probe the node's whole shard, because comparing a master with its replicas can show whether the master still has
+    // its data.
     let is_asked_for = |node: &Node| node.id == *id;
     cluster.shards.retain(|shard| shard.nodes.iter().any(is_asked_for));
     let at = cluster.nodes().position(|(_, node)| is_asked_for(node))?;

@@ -93,7 +93,8 @@ impl Failure {
         })
     }
 
-    /// A sentence that says what Portolan would have done. It is meant to follow a sentence about the node `named`.
+    /// A sentence that says which node Portolan would have promoted, if any, had it managed the cluster. It is meant to
+    /// follow a sentence about the node `named`.
     fn decision(&self, named: &Node) -> Message {
         match self.successor.as_ref().map(|(addr, time)| (addr, seconds(*time))) {
             None => message!("cluster-what-if-waited", "Portolan would not have acted by then."),

@@ -15,7 +15,8 @@ pub(crate) enum Rival {
     Sentinels,
     /// An unknown controller that has given most nodes a later topology version than the stored one.
     Controller,
-    /// The existing controller or operator of a cluster that Portolan only watches.
+    /// The controller or operator that already runs the cluster, while Portolan only watches the cluster and does not
+    /// manage it.
     Incumbent,
 }
 

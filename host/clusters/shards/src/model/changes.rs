@@ -137,8 +137,8 @@ impl Cluster {
         self.version = version.max(self.version + 1);
     }
 
-    /// Publishes the same topology under the next version, so that nodes that have other content at this
-    /// version accept it.
+    /// Raises the topology's version without changing its content, so that nodes that have a different topology under
+    /// the current version number accept this one.
     pub fn bump_version(&mut self) {
         self.version = self.next_version();
     }

@@ -40,8 +40,9 @@ pub struct Node {
     /// The node's topology version, if it is higher than the cluster's. Such a topology came from outside Portolan.
     #[serde(default)]
     pub version_ahead: Option<u64>,
-    /// The sequence number up to which a former master shares the shard's history. It is set when the node was replaced
-    /// because it came back with less data or, in a cluster that gossips, while it may still have been alive.
+    /// The sequence number up to which this former master has the same data history as its shard. It is set in two
+    /// cases: the node was replaced because it restarted with less data, or it was replaced in a Redis or Valkey
+    /// cluster while it may still have been alive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
     /// The sequence number from which the node's log must still be compared with its master's, because the master was
@@ -109,7 +110,8 @@ impl Node {
         self.site().is_some_and(|own| own.eq_ignore_ascii_case(site))
     }
 
-    /// Drains or resumes the node on an operator's request. A later return of its evacuated site does not undo this.
+    /// Drains or resumes the node on an operator's request. If the node's site is evacuated, the site's later return to
+    /// service does not undo the operator's choice.
     pub fn set_drained(&mut self, is_drained: bool) {
         self.is_drained = is_drained;
         if let Some(mark) = &mut self.evacuation {

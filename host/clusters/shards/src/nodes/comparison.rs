@@ -32,7 +32,8 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
 }
 
-/// The state of a replica's replication. Each text is the end of a sentence about the replica.
+/// The state of a replica's replication. The message in a variant is worded to complete a sentence whose subject is the
+/// replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Link {
     /// The replica has all data that its master had a moment ago.

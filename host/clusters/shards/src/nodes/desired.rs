@@ -7,7 +7,7 @@ use portolan_engine::{NodeId, ReplicaHistory, Role, SlotRange, SlotSet, Topology
 use crate::migration::{Job, JobState};
 use crate::model::Cluster;
 
-/// A cluster as its nodes should know it.
+/// A cluster, with the topology that its nodes should have.
 pub(crate) struct DesiredTopology {
     pub(crate) cluster: Cluster,
     /// The topology for all nodes except masters that are fenced for a handover.
@@ -51,8 +51,9 @@ impl DesiredTopology {
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
-    /// The running Kvrocks migration whose source is this master, if any. A source that was restarted or replaced does
-    /// not know whether the slots have left. So it must get no topology until the target reports whether they arrived.
+    /// The running Kvrocks migration whose source is this master, if any. A source master that was restarted or
+    /// replaced does not know whether the slots have already moved. So no topology may be sent to it until the target
+    /// master reports whether the slots have arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {

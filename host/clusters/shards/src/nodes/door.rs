@@ -106,8 +106,9 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Checks that Portolan may send a command of the kind `warrant` to a migration's source master, and that the
-    /// server there is the expected node. The target's identity is checked later, with each batch of keys.
+    /// Checks that Portolan may send a command to a migration's source master, and that the server there is the
+    /// expected node. `warrant` says on whose authority the command is sent. The identity of the migration's target is
+    /// checked later, with each batch of keys.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -164,9 +165,9 @@ impl Door<'_> {
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
         if !force {
-            // While Sentinels decide the roles, allow only a topology that leaves the node's role unchanged. Sending it
-            // only refreshes the node id that Portolan stores on the server. A new node is exempt, because the
-            // Sentinels do not know it.
+            // While Redis Sentinels control the roles in this replica set, send a topology only if it leaves the node's
+            // role unchanged. It then merely refreshes the node id that Portolan stores on the server. A new node is
+            // exempt, because the Sentinels do not know it.
             let is_settled =
                 self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
             if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
@@ -234,8 +235,8 @@ impl Door<'_> {
         self.commands()?.release(&self.admit(node, Warrant::Undo).await?, topology).await
     }
 
-    /// Makes a master withhold full copies, or send them again. Returns the id of the process that received the
-    /// command.
+    /// Tells a master to stop or to resume sending full copies of its data to replicas. Returns the id of the server
+    /// process that received the command.
     pub(crate) async fn withhold(
         self,
         node: &Node,

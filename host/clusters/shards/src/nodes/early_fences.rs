@@ -13,12 +13,12 @@ use super::{DesiredTopology, Nodes};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
-/// A one-time signal that tells the task watching a master to fence it. It carries the topology in which that master is
-/// replaced.
+/// A one-time signal that tells the task watching a master to fence that master, which blocks its writes. The signal
+/// carries the new topology, in which another node has replaced the master.
 pub(crate) type FenceOrder = Arc<SetOnce<DesiredTopology>>;
 
-/// For each master that this member watches, the signal that tells the watching task to fence the master, which blocks
-/// its writes. Clones share the same map.
+/// For each master that this member monitors, a signal that tells the monitoring task to fence that master (block its
+/// writes). Clones share the same map.
 #[derive(Clone, Default)]
 pub(crate) struct EarlyFences(Arc<Mutex<HashMap<NodeId, Weak<SetOnce<DesiredTopology>>>>>);
 
@@ -34,8 +34,8 @@ impl EarlyFences {
 }
 
 impl Nodes {
-    /// Tells the task that watches a silent node to block that node's writes, because it is no longer a master in
-    /// `cluster`. Does not wait for the node.
+    /// Tells the task that watches an unresponsive node to block that node's writes, because the node is no longer a
+    /// master in `cluster`. Does not wait for the node.
     pub(crate) async fn order_early_fence(
         &self,
         cluster_ref: &ClusterRef,

@@ -21,7 +21,8 @@ pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> Pro
         return Ok(probe);
     }
     match &probe.id {
-        // A node in no cluster accepts the id that it is given.
+        // A different node id is an error only if the node is in a cluster. A node outside any cluster will take
+        // whatever id Portolan gives it.
         Some(id) if *id != node.id && probe.cluster_state != ClusterState::Outside => {
             Err(NodeError::Stranger(message!(
                 "cluster-node-answers-address-not-remove",
@@ -117,9 +118,9 @@ impl Nodes {
     }
 }
 
-/// Fills in the node id and topology version in the probe result of a watch-only replica set's node, where Portolan
-/// cannot store them on the server. A matching data directory suffices as identification, because a mistake cannot harm
-/// a server that is only read.
+/// Fills in the node id and topology version in a node's probe result, for a replica set that Portolan only watches and
+/// whose servers therefore cannot store those values. The server is accepted as the node if its data directory matches.
+/// That weak check suffices, because Portolan only reads from the server, so a mistake does no harm.
 async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
     if check_identity(&node.id, &probe).is_err() {
         probe.cluster_state = ClusterState::Outside;

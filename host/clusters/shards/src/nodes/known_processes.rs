@@ -39,8 +39,8 @@ impl KnownProcesses {
         });
     }
 
-    /// Whether a node's replication id has changed since this member first probed its current process. A full copy
-    /// causes such a change.
+    /// Whether a node's replication id has changed since this member first probed the node's current process. A full
+    /// resynchronisation from a master causes such a change.
     pub(super) fn has_changed_history(&self, id: &NodeId, now: &DataReading) -> bool {
         self.with(id, |known| {
             let both = known.first_history.as_ref().zip(now.lineage.as_ref());

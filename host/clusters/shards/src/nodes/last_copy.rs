@@ -15,8 +15,8 @@ pub(super) enum Danger {
     None,
     /// Whether data would be overwritten depends on a node that does not answer.
     Possible,
-    /// The replica's data would probably be overwritten: both it and its master answer, and the master cannot show that
-    /// it has that data.
+    /// The replica's data would probably be overwritten: both the replica and its master answer, and nothing shows that
+    /// the master has the replica's data.
     Evident,
 }
 
@@ -55,8 +55,8 @@ impl Copies<'_> {
         }
     }
 
-    /// Rates the risk that any replica loses data that only it has if the master is allowed to send full copies again.
-    /// Replicas whose replication is stopped are not at risk.
+    /// Rates the risk of letting the master send full copies again: a full copy overwrites a replica, which may hold
+    /// the last copy of some data. Replicas whose replication is stopped are not at risk.
     pub(super) async fn danger_from(self, master: &Probe) -> Danger {
         let has_lost = match &self.shard.shard.loss {
             Some(loss) if loss.is_keeper_given_up() => false,
@@ -76,7 +76,7 @@ impl Copies<'_> {
         worst
     }
 
-    /// Whether a master lacks writes of a replica, or cannot show that it has them.
+    /// Whether the master is missing writes that a replica has, or it cannot be proven that the master has them.
     async fn lacks(
         self,
         (master, now): (&Node, &Probe),
@@ -86,12 +86,12 @@ impl Copies<'_> {
         let (engine, access) = nodes.reach(cluster, master)?;
         let known = self.readings.of(&master.id);
         match now.lineage.as_ref().zip(replica.lineage.as_ref()) {
-            // If the master still runs the process whose id is stored, it lacks nothing: the leader stores a process id
-            // only after it has checked that process's data.
+            // If the master still runs under the process id that is stored for it, it lacks none of the replica's data:
+            // the leader stores a process id only after it has checked that process's data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
-            // Without a stored earlier position of the master, assume that it lacks the replica's data, unless its
-            // replication history covers the replica's offset.
+            // If no earlier replication position of the master is stored, assume that the master lacks the replica's
+            // data, unless the master's replication history reaches the replica's offset.
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }
@@ -113,8 +113,8 @@ impl Copies<'_> {
     }
 }
 
-/// Whether a node has no data. For Kvrocks, sequence number 1 counts as empty, because it may write one entry when it
-/// starts.
+/// Whether a node has no data. A Kvrocks node with sequence number 1 counts as empty, because Kvrocks may write one log
+/// entry of its own when it starts.
 fn is_empty(probe: &Probe) -> bool {
     probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0)
 }

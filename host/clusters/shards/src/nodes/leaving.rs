@@ -60,8 +60,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Switches the node's topology persistence back on and lets it stand in elections again, if the store says that
-    /// Portolan had disabled either.
+    /// Lets the node save its topology to disk again, and be elected as master again. Each is done only if the store
+    /// records that Portolan had disabled it.
     pub(super) async fn lift_stored_restraints(
         &self,
         cluster: &Cluster,

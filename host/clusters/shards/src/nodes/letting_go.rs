@@ -13,8 +13,8 @@ use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// Which replication blocks Portolan leaves on a node when it stops managing it, because lifting them could overwrite
-/// the last copy of some data.
+/// The replication blocks that Portolan leaves in place when it stops managing a node. A block stays if lifting it
+/// would let replication overwrite the last copy of some data.
 #[derive(Default)]
 struct Remaining {
     is_held: bool,
@@ -51,14 +51,14 @@ impl Nodes {
     /// down, because nobody would unblock it afterwards.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
-        // Leave replication blocked if a node has a newer topology than this member knows. Other members are then still
-        // running, and this one is only cut off from them.
+        // Leave replication blocked if a node has a newer topology than this member knows. A newer topology shows that
+        // other members are still managing the cluster, and that this member is only cut off from them.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
         let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
-            // Redis and Valkey cluster nodes report no topology version. Detect a failover that this member has missed
-            // from their roles instead, and leave that shard alone.
+            // Redis and Valkey cluster nodes report no topology version. So use the roles that the nodes report to
+            // detect a failover that this member does not know of, and leave such a shard alone.
             let leads = |(_, seen): (&Node, &ProbeResult)| {
                 seen.as_ref().is_ok_and(|it| {
                     it.cluster_state == ClusterState::Gossip && it.role == Role::Master
@@ -121,8 +121,9 @@ impl Nodes {
         remains
     }
 
-    /// Tells the operator how to release a node of a cluster that was restored from a backup. Portolan does not do it,
-    /// because the node's settings may belong to a group that still runs.
+    /// Tells the operator how to undo Portolan's settings on a node of a cluster that was restored from a backup.
+    /// Portolan does not undo them itself, because the Raft group that made the backup may still be running and
+    /// managing the node.
     async fn left_to_old_group(
         &self,
         shard: ProbedShard<'_>,
@@ -258,8 +259,9 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lifts the blocks that keep a node from replicating and from sending full copies. A block stays if lifting it
-    /// could overwrite data that only a replica has, and the `Danger` level of that is `least` or higher.
+    /// Lifts the blocks that keep a node from replicating and from sending its full data set to replicas. Lifting a
+    /// block can overwrite data that only a replica has, so a block stays if the `Danger` level of lifting it is
+    /// `least` or higher.
     async fn lift_below(
         &self,
         least: Danger,
@@ -272,8 +274,8 @@ impl Nodes {
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
-        // Skip a replaced master that still has the master role. Its replication block does no harm yet, and the
-        // command that lifts it would also unblock the node's writes.
+        // Skip a node that was replaced as master but still acts as one. The block that keeps it from replicating has
+        // no effect while it is a master, and the command that lifts the block would also let it accept writes again.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
                 node.role == Role::Slave && copies.danger_to(node, probe).await >= least;

@@ -61,8 +61,8 @@ impl Nodes {
         let recorded = self.store.update(cluster_ref, |cluster| {
             for (id, originals) in &found {
                 cluster.change_node(id, |node| {
-                    // Values that are already stored win: another member may have recorded the originals first and
-                    // overwritten them on the node since.
+                    // Keep any original settings that are already stored. Another member may have stored them first and
+                    // then changed the node's settings, so the values just read from the node may not be the originals.
                     let first = std::mem::replace(&mut node.originals, originals.clone());
                     node.originals.extend(first);
                 });
@@ -78,8 +78,8 @@ impl Nodes {
         node: &Node,
     ) -> Result<Originals, ShardsError> {
         let names = node.unrecorded_settings(cluster);
-        // Releases before 0.4.0 overwrote settings without recording the originals, so such a node's values may be
-        // Portolan's.
+        // Releases before 0.4.0 overwrote a node's settings without recording the original values. So on a node with no
+        // recorded originals, the current values may be ones that Portolan set.
         let may_be_replaced = node.adopted.is_none() && node.originals.is_empty();
         let asked = async {
             self.probe(cluster, node).await?;

@@ -32,8 +32,8 @@ const OWN_ENTRIES: u64 = 8;
 /// By how many percent a server's data size may differ from the node's last known size, for the server to be accepted
 /// as that node.
 const TOLERANCE_PERCENT: u64 = 10;
-/// Matching keys identify a server as a known node only if the server has at most twice as many keys as were last seen,
-/// plus this many.
+/// A server whose keys match those of a known node is identified as that node only if its key count is at most twice
+/// the node's last seen count, plus this many.
 const FEW_KEYS: u64 = 100;
 /// Up to this many equal keys do not prove that two servers hold the same database. Separate databases of one
 /// application often share a few keys, such as settings.
@@ -42,8 +42,9 @@ const EQUAL_BY_CHANCE: u64 = 16;
 const COMPARED_WHOLE: u64 = 10_000;
 /// A server counts as just started while its uptime is at most this many seconds.
 const JUST_STARTED_S: u64 = 2;
-/// For this long after a failover, clients may still write to the former master's address. Keys on a server that has
-/// just started there then do not prove that it is a foreign server.
+/// For this long after a failover, clients may still write to the former master's address. During that time, a server
+/// that has just started at this address may have keys from those clients, so having keys does not prove that it is an
+/// unrelated server.
 const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
 /// Formats the identifier of a Kvrocks log entry, by which the shard's data can be recognised later.
@@ -139,14 +140,15 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard once replicated from the running process of this unidentified server. Equal data then does not
-    /// prove that the server is the expected node, which would have a new replication id after its restart.
+    /// Whether the shard once replicated from the process that this unidentified server is still running. If so, having
+    /// the shard's data does not prove that the server is the shard's own node after a restart, because a restart would
+    /// have given that node a new replication id.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
 
-    /// Whether the server being identified has one of the shard's replication ids: a stored one, or one that the
-    /// shard's master last had.
+    /// Whether the server being identified shares a replication history with the shard: `matches` accepts one of the
+    /// shard's stored replication ids, or one that the shard's master last reported.
     fn has_history(self, histories: &[String], matches: impl Fn(&str) -> bool) -> bool {
         let master =
             self.shard.master().and_then(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
@@ -201,8 +203,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the server was empty when it started moments ago. Clients write to a master before any probe can find it
-    /// empty, so this checks that it has no more keys than it has accepted writes.
+    /// Whether the server started moments ago with no data. Clients may write to a master before any probe sees it
+    /// empty, so this checks instead that its number of keys does not exceed the number of writes since its start.
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = self;
         if !nodes.known_processes.was_announced_within(&node.id, CLIENTS_LINGER) {
@@ -216,7 +218,7 @@ impl<'a> Candidate<'a> {
         let writes = nodes.in_time(cluster, engine.since_start(&access)).await?.writes;
         Ok(match &probe.lineage {
             Some(lineage) => lineage.parent.is_none() && lineage.keys <= writes,
-            // Kvrocks may log one entry as it starts.
+            // Allow one extra sequence number, because Kvrocks may write one entry to its log when it starts.
             None => probe.sequence <= writes + 1,
         })
     }
@@ -251,8 +253,9 @@ impl<'a> Candidate<'a> {
         {
             return Ok(Some(true));
         }
-        // Remember the server as foreign only if it should be the master, or if another node's data contradicts it. A
-        // former master's log differs from the shard's stored log digests anyway.
+        // The server's data does not match the shard's. Remember it as a foreign server only if it should be the
+        // master, or if another node's data contradicts it. A mismatch with the stored log digests alone is normal for
+        // a former master.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
@@ -338,8 +341,9 @@ impl<'a> Candidate<'a> {
                 if self.node.role == Role::Master
                     && let Some(lineage) = &theirs.lineage =>
             {
-                // Accept the server as the shard's master if it has all keys of the other node, even if it has gained
-                // more. If it does not, and the other node was far behind, the result is undecided.
+                // Accept the unidentified server as the shard's master if it has all keys of the node that it is
+                // compared with, even if it has gained more. If it fails this test but that node was lagging far
+                // behind, the comparison proves nothing, so leave the result undecided.
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
@@ -350,9 +354,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the unidentified server is the shard's former master, with some keys added by late clients. It must have
-    /// nearly all of that master's last keys, and its recent writes must explain the few others. Only small databases
-    /// are checked.
+    /// Whether the unidentified server is the shard's former master, to which clients wrote a few more keys after the
+    /// failover. The server must have nearly all keys that the former master was last known to have, and its count of
+    /// recent writes must account for any other keys. Only small databases are checked.
     async fn has_kept_its_keys(
         self,
         witness: &Node,

@@ -148,8 +148,8 @@ impl Nodes {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
-                    // Skip a node that is marked for a full copy. The leader must first probe it to see whether the
-                    // copy has happened, and a new topology would erase the evidence.
+                    // Skip a node that is marked as needing a full resync. The leader must first probe the node to see
+                    // whether the resync has happened, and sending a new topology would erase the signs of it.
                     let text = message!(
                         "cluster-node-has-to-be-resynchronised",
                         "node {addr} has to be resynchronised",
@@ -202,15 +202,15 @@ impl Nodes {
     }
 
     /// Blocks the writes of a replaced master in Redis or Valkey cluster mode, which would otherwise accept writes
-    /// until it learns of the failover. If it has accepted none, this stores that nothing was lost, which cannot be
-    /// determined after its full copy.
+    /// until it learns of the failover. If it has accepted none, records in the store that nothing was lost. That must
+    /// be done now, because it cannot be determined once the node has done a full resync.
     async fn depose(&self, cluster_ref: &ClusterRef, cluster: &Cluster, node: &Node) {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
         };
         let theirs = self.probe(cluster, successor).await.ok();
-        // Do not fence the old master while its successor is still linked to it: the successor needs the link to catch
-        // up before it takes over. If the old master has restarted, there is no such link.
+        // Do not fence the old master while its successor still replicates from it: the successor needs that
+        // replication link to catch up before it takes over. If the old master has restarted, there is no such link.
         if theirs.as_ref().is_some_and(|it| it.is_linked)
             || self.door(cluster).fence(node).await.is_err()
         {
@@ -266,8 +266,8 @@ impl Nodes {
         Ok(reason)
     }
 
-    /// Fails while the chosen master of a replica set has not taken over. Replicas must not follow it yet, because its
-    /// failover may still be reverted.
+    /// Fails while the node chosen as a replica set's new master has not yet taken that role. The other replicas must
+    /// not follow it before then, because the failover may still be reverted.
     async fn await_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -410,7 +410,8 @@ impl Nodes {
         };
         if !node.is_kept_from_elections {
             let peers = self.peers(cluster, node).await;
-            // If the operator has already barred the node in its own configuration, leave that setting alone.
+            // If the operator has already excluded the node from failover elections in the node's own configuration,
+            // leave that setting alone.
             if !peers.iter().any(|peer| peer.id == node.id && !peer.is_barred) {
                 return Ok(());
             }
@@ -435,8 +436,8 @@ impl Nodes {
         Ok(probe.map_err(ShardsError::node(&node.addr))?.cluster_state == ClusterState::Outside)
     }
 
-    /// Reports the writes that a node has and its shard lacks. Unless the node drops them by itself, it is marked as
-    /// needing a resync.
+    /// Reports the writes that a node has and the rest of its shard lacks. Unless the node discards those writes by
+    /// itself, the node is marked as needing a full resync.
     async fn note_strayed(
         &self,
         cluster_ref: &ClusterRef,

@@ -81,7 +81,7 @@ impl Rehearsals {
     }
 }
 
-/// Why a node could not play its part in a failover.
+/// Why a database node would keep a failover from working.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Blocker {
     pub(crate) node: NodeId,

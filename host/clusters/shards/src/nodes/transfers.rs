@@ -11,8 +11,8 @@ use crate::names::ClusterRef;
 /// How a Kvrocks master is involved in a finished migration whose new slot owner is not stored yet. A planned failover
 /// at that moment would lose the slots' keys.
 pub(crate) enum UnsettledSlots {
-    /// The master has sent these slots. Blocking its writes takes a new topology, on which Kvrocks would delete the
-    /// sent keys, on the replicas too.
+    /// The master has migrated these slots to another shard. A failover would block the master's writes by giving it a
+    /// new topology, and Kvrocks would then delete the migrated keys, on the replicas too.
     Sent(SlotRange),
     /// The master has received these slots, and the master that sent them has since been replaced. The only record of
     /// their arrival is in this master's memory.
@@ -39,8 +39,9 @@ impl Nodes {
         ours.collect()
     }
 
-    /// The slots, if any, that `master` has just sent or received and whose new owner is not stored yet. A planned
-    /// failover must wait for that, or their keys could be lost. Fails if the master cannot be asked.
+    /// The slots, if any, that `master` has just sent or received in a migration and whose new owner is not stored yet.
+    /// A planned failover must wait until the new owner is stored, or the slots' keys could be lost. Fails if the
+    /// master cannot be queried.
     pub(crate) async fn unsettled_slots(
         &self,
         cluster_ref: &ClusterRef,

@@ -11,7 +11,7 @@ use crate::migration::{Job, JobState, Migrations};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
-/// The load of the masters, measured twice so that totals become rates.
+/// The load statistics of the masters. They are read twice, so that rates can be computed from the cumulative counters.
 #[derive(Debug, Default)]
 pub(crate) struct LoadSample {
     /// Each master's load statistics at the first of up to two readings.

@@ -21,9 +21,9 @@ const PATIENCE: Duration = Duration::from_secs(6);
 const DISK_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Inventory {
-    /// Returns a recent failover dry run for each cluster, and runs missing ones up to a limit on the number of nodes.
-    /// `afresh` repeats the runs that found a problem, or all runs if there are few nodes. `compares` adds a check of
-    /// each replica against its master.
+    /// Returns a recent failover dry run for each cluster. Missing dry runs are carried out now, up to a limit on the
+    /// total number of nodes. `afresh` also repeats the dry runs that found a problem, or all of them if there are few
+    /// nodes. `compares` adds a comparison of each replica with its master.
     pub async fn rehearsals(
         &self,
         clusters: &[(&ClusterRef, &Cluster)],

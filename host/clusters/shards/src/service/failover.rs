@@ -319,9 +319,9 @@ impl Failover<'_> {
         .await
     }
 
-    /// Promotes the replica, whose sequence number is `sequence`, in `cluster`, and returns the events. `had` is `None`
-    /// for a lossless failover. Otherwise it is `Some` of the old master's last sequence number, which may itself be
-    /// unknown.
+    /// Promotes the replica in `cluster`, and returns the resulting events. `sequence` is the replica's sequence
+    /// number. `had` is `None` if the failover loses no writes. Otherwise it holds the old master's last sequence
+    /// number, or `Some(None)` if that is unknown.
     pub(super) fn promote(
         self,
         cluster: &mut Cluster,
@@ -420,8 +420,9 @@ impl Failover<'_> {
         let probe = self.failovers.nodes.probe(self.cluster, replica).await;
         let has_switched = match probe {
             Ok(probe) => probe.is_unfenced_master(),
-            // The replica may have died after it took over, so check whether the old master has become a replica. The
-            // leader then replaces the dead one.
+            // The replica does not answer, but it may have died after it became the master. So check whether the old
+            // master has become a replica. If so, the switch has happened, and the leader later replaces the dead new
+            // master.
             Err(_) => {
                 uses_gossip
                     && self
@@ -450,7 +451,8 @@ impl Failover<'_> {
             master_addr = self.master.addr
         );
         let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
-            // Do not revert if the leader has confirmed the new master meanwhile: clients may have been sent to it.
+            // Do not revert the failover if the leader has confirmed the new master meanwhile: clients may already have
+            // been sent to that master.
             if !uses_gossip && cluster.has_master(&replica.id) {
                 return Ok(vec![]);
             }

@@ -84,8 +84,8 @@ impl Failover<'_> {
         }
     }
 
-    /// Whether the master of a replica set can be fenced. Also waits for the replica's link, so that clients are not
-    /// stopped for a replica that cannot catch up.
+    /// Whether the master of a replica set can be blocked from accepting writes. Also waits until the replica is
+    /// connected to that master, so that clients' writes are not blocked for a replica that cannot catch up.
     async fn prepare_fence(self) -> Result<bool, ShardsError> {
         let failed = || ShardsError::node(&self.master.addr);
         let (engine, access) =
@@ -217,8 +217,8 @@ impl Failover<'_> {
         Ok((ours, theirs))
     }
 
-    /// Fails while the master has sent or received slots that do not have their new owner yet. That state lasts only a
-    /// moment.
+    /// Fails if slots have just been migrated from or to the master and their new owner is not recorded yet. That state
+    /// lasts only a moment.
     async fn await_new_owners(self) -> Result<(), ShardsError> {
         let (nodes, addr) = (&self.failovers.nodes, &self.master.addr);
         let refusal = match nodes

@@ -1,4 +1,4 @@
-//! Hands over many masters of one cluster without a loss.
+//! Moves the master role to a replica in many shards of one cluster, without losing writes.
 //!
 //! Each handover takes the steps of a manual failover, but a batch shares its commits. Separate failovers would race
 //! for the cluster's document while their masters are stopped.
@@ -182,8 +182,8 @@ async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     }
 }
 
-/// Hands over a batch of Redis or Valkey cluster masters, which swap roles with their replicas themselves. After the
-/// commit, any leader can complete the swaps.
+/// Runs planned failovers for a batch of Redis or Valkey cluster masters. The servers carry out the swap of master and
+/// replica themselves. Once the new masters are committed to the store, any Raft leader can complete the swaps.
 async fn switch_roles(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -218,7 +218,7 @@ async fn switch_roles(
 }
 
 /// Runs a batch of planned failovers by blocking the masters' writes and then sending topologies with the new roles.
-/// Once their start is stored, any leader can complete or abort them.
+/// Once the store records that these failovers have begun, any leader can complete or abort them.
 async fn fence_and_switch(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -272,7 +272,8 @@ async fn pause(failover: Failover<'_>) -> bool {
     cluster.mode.is_sharded() && door.pause(master, request.pause_timeout()).await.is_ok()
 }
 
-/// Sends the topology that ends a handover to both nodes. Returns the time from which clients can write again.
+/// Ends a handover by sending the new topology to the old master and to the replica that replaces it. Returns the time
+/// from which clients can write again.
 async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
     let Failover { failovers, cluster_ref, master, replica, .. } = failover;
     let nodes = &failovers.nodes;

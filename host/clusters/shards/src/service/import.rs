@@ -84,8 +84,8 @@ impl Provisioner {
         Ok(())
     }
 
-    /// Reads the cluster that a request names, and changes nothing. The report has the warnings so far, and which nodes of
-    /// a sharded cluster can be reached.
+    /// Reads the running cluster that an import request names, and changes nothing. Also returns a report with the
+    /// warnings found so far and, for a sharded cluster, the nodes that can be reached.
     async fn find(
         &self,
         cluster_ref: &ClusterRef,
@@ -256,7 +256,7 @@ impl Provisioner {
     }
 }
 
-/// Reports which nodes were reached. Fails if a master was not.
+/// Reports which nodes of a cluster answered their probes. Fails if any master did not answer.
 fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, ShardsError> {
     let mut push = PushReport { version: cluster.version, ..PushReport::default() };
     let mut masters = vec![];

@@ -148,7 +148,7 @@ impl Inspector {
         })
     }
 
-    /// Checks that a server can join a cluster, and returns its kind, its id and its probe.
+    /// Checks that a server can join a cluster, and returns its kind, its node id and the result of probing it.
     async fn check_fit(
         &self,
         addr: &NodeAddr,
@@ -225,7 +225,7 @@ struct ExistingNode {
     probe: Probe,
 }
 
-/// Refuses a node that is listed twice, with two of its addresses.
+/// Returns an error if two of the listed addresses lead to the same node.
 async fn named_twice(
     addrs: &[NodeAddr],
     found: &[(EngineKind, ExistingNode)],

@@ -16,7 +16,7 @@ use crate::model::{Cluster, NewNode, Node, Shard};
 use crate::names::ClusterRef;
 
 impl Provisioner {
-    /// Adds a shard without slots. An error stores nothing.
+    /// Adds a shard without slots. If this fails, the stored cluster is unchanged.
     pub async fn create_shard(
         &self,
         namespace: &str,
@@ -78,7 +78,7 @@ impl Provisioner {
         .await
     }
 
-    /// Adds a node to a shard. An error stores nothing.
+    /// Adds a node to a shard. If this fails, the stored cluster is unchanged.
     pub async fn create_node(
         &self,
         namespace: &str,
@@ -132,7 +132,8 @@ impl Provisioner {
         Ok(checked?.1)
     }
 
-    /// Removes a replica from a shard. The replica forgets the cluster. An error stores nothing.
+    /// Removes a replica from a shard, and makes the replica forget the cluster. If this fails, the stored cluster is
+    /// unchanged.
     pub async fn delete_node(
         &self,
         namespace: &str,

@@ -32,7 +32,7 @@ pub struct MigrationRequest {
     pub target: usize,
     /// Moves only the ownership, and leaves the keys where they are.
     pub slot_only: bool,
-    /// Migrates although no replica of the target follows its master.
+    /// Whether to migrate even if no replica in the target shard is replicating from its master.
     pub force: bool,
 }
 
@@ -44,8 +44,9 @@ pub struct Migrator {
 }
 
 impl Migrator {
-    /// Queues the migration of slots to a shard. Returns the ids of the migrations: one for
-    /// each part that has one owner. An error queues nothing.
+    /// Queues the migration of slots to a shard. If the slots belong to several shards, they are split into parts that
+    /// each have a single source shard, with one migration for each part. Returns the ids of the migrations. If this
+    /// fails, nothing is queued.
     pub async fn migrate_slots(
         &self,
         namespace: &str,

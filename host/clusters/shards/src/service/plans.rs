@@ -224,7 +224,7 @@ impl Balancer {
     /// Sets how a cluster is balanced automatically; none turns it off.
     ///
     /// # Errors
-    /// [`ShardsError`] with the wrong setting. Nothing changes then.
+    /// A [`ShardsError`] that names the invalid setting. Nothing is changed then.
     pub async fn set_automatic(
         &self,
         namespace: &str,

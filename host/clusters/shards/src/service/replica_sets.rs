@@ -256,8 +256,9 @@ impl Inspector {
         }
     }
 
-    /// Removes the node ids that an earlier Portolan cluster stored on the joining servers, which would make them look
-    /// foreign. This also unblocks their writes, so call it only after the request has been validated.
+    /// Removes the node ids that an earlier Portolan cluster stored on the joining servers, because those ids would
+    /// make the servers seem to belong to another cluster. This also lets the servers accept writes again, so call it
+    /// only after the request has been validated.
     pub(super) async fn remove_stale_tags(
         &self,
         cluster: &Cluster,

@@ -68,7 +68,7 @@ impl Failovers {
         let (failover, theirs) = match promoted(&failovers, &survey, is_paused).await {
             Ok(promoted) => promoted,
             Err(error) => {
-                // A failure is ignored, because the pause also expires by itself.
+                // Ignore a failure to resume the master's writes, because the write pause also expires by itself.
                 let _ = door.resume(master).await;
                 return Err(error);
             }

@@ -124,8 +124,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(())
     }
 
-    /// Hands over the reachable masters at the sites `from` to the first site in `to` that has a fit replica. Does
-    /// nothing if automatic failover is off.
+    /// For each reachable master at the sites `from`, hands its role to a replica at the first site in `to` that has a
+    /// replica able to take over. Does nothing if automatic failover is off.
     pub async fn join(
         self,
         from: &BTreeSet<String>,
@@ -319,8 +319,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(step)
     }
 
-    /// Turns the probe of each replica that could be promoted but has no room for the data into an error. Even a forced
-    /// move between sites does not put a master there.
+    /// Replaces a replica's probe result with an error if the replica could be promoted but has no room for the data.
+    /// Such a replica then does not become the master, even in a forced move between sites.
     async fn pass_over_cramped(
         self,
         cluster: &Cluster,
@@ -338,7 +338,8 @@ impl<'a> ClusterAtSites<'a> {
             };
             if could_succeed && seen.is_ok() {
                 asked.push(async move {
-                    // Ignore a failed comparison here: the failover itself reports it.
+                    // Ignore an error from comparing the replica with its master here, because the failover itself
+                    // reports that error.
                     let all = self.failovers.nodes.objections(cluster, master, node).await;
                     let mut all = all.into_iter().flatten();
                     if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
@@ -398,8 +399,8 @@ impl<'a> ClusterAtSites<'a> {
         noted.await.map(drop)
     }
 
-    /// Disables or enables automatic failover on `node`, according to its stored state. Returns the node's id if
-    /// failover was enabled, so that the caller can record that.
+    /// Tells `node` whether it may elect itself master, as its stored state requires. Returns the node's id if the node
+    /// was allowed to again, so that the caller can record that.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
         self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())

@@ -13,8 +13,8 @@ use crate::model::{Cluster, Shard};
 use crate::names::ClusterRef;
 
 impl Provisioner {
-    /// Adopts the topology of a watched cluster if it has changed. A topology that is incomplete, or on which the nodes
-    /// disagree, is left for a later attempt.
+    /// Updates the stored topology of a watch-only cluster if its nodes report a different one. A topology that is
+    /// incomplete, or on which the nodes disagree, is left for a later attempt.
     pub(crate) async fn track(
         &self,
         cluster_ref: &ClusterRef,

@@ -26,7 +26,8 @@ pub(crate) const STALL_MS: u64 = 9_900;
 pub(crate) const CUT_MS: u64 = 4_900;
 /// The pause between two faults that the simulation injects.
 const CALM: Duration = Duration::from_secs(6);
-/// By how many topology versions the rival controller is ahead.
+/// In the simulation, by how much the topology version of a rival controller, which manages the same nodes, exceeds
+/// Portolan's.
 const LEAD: u64 = 100;
 
 /// A deliberately planted defect that the simulation's checks must find.
@@ -202,8 +203,8 @@ impl Driver {
             .ok_or(format!("the stranger at {node} has other keys or another topology"))
     }
 
-    /// Has another controller give all nodes a higher topology version, and checks that they keep it until an operator
-    /// decides.
+    /// Simulates a rival controller that pushes a higher topology version to all nodes, and checks that Portolan does
+    /// not overwrite that topology until an operator decides.
     async fn rival(&mut self) -> Result<(), String> {
         let stage = self.stage.clone();
         let mut theirs = stage.twin.topology_of(master(&stage.stored(), 0)).ok_or("no topology")?;

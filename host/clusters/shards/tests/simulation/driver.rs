@@ -55,9 +55,9 @@ struct Driver {
     /// How far a replica lags at most, in milliseconds.
     most_lag_ms: u64,
     faults: Vec<(NodeAddr, Fault)>,
-    /// The nodes that are set to miss a topology that is sent to them.
+    /// The simulated nodes that will fail to receive a topology that is sent to them.
     unreliable: Vec<NodeAddr>,
-    /// When each shard was last disturbed, by shard id. The key `None` stands for the leader.
+    /// When a simulated fault or request last affected each shard, by shard id. The key `None` stands for the leader.
     disturbed: BTreeMap<Option<u64>, Instant>,
 }
 

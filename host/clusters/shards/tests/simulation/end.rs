@@ -116,7 +116,7 @@ async fn adopt_nodes(stage: &Stage) {
 }
 
 /// Resolves each shard's recorded data loss: promotes the replica that still has the data, or else accepts the loss.
-/// Returns an error if there was any, so that the caller checks again.
+/// Returns an error if any shard had a loss, so that the caller checks again.
 async fn end_losses(stage: &Stage) -> Result<(), String> {
     let mut result = Ok(());
     for (index, shard) in stage.stored().shards.iter().enumerate() {

@@ -67,7 +67,8 @@ impl MemoryGroup {
         Shards::in_group(self.clone(), engines, policies, options, &Registry::new()).unwrap()
     }
 
-    /// Creates the `Shards` service of the non-leading voters. They vote until the returned value is dropped.
+    /// Creates the `Shards` service that stands for all voters other than the leader. Those voters keep voting until
+    /// the returned value is dropped.
     pub(crate) fn voter(self: &Arc<Self>, engines: Engines) -> Arc<Shards> {
         let voter = self.member(engines);
         *self.voter.lock() = Arc::downgrade(&voter);
@@ -112,7 +113,7 @@ impl MemoryGroup {
         Ok(*revision)
     }
 
-    /// Whether a non-leading voter cannot reach a node.
+    /// Whether a Raft voter other than the leader fails to reach a database node.
     async fn misses(&self, cluster_ref: &ClusterRef, node: &NodeId) -> bool {
         self.round_trip().await;
         let Some(voter) = self.voter.lock().upgrade() else {

@@ -41,7 +41,7 @@ pub(crate) struct Queue {
 
 impl Document for Queue {}
 
-/// The reasons for which a master may be replaced.
+/// The simulated faults and requests that would justify replacing a master.
 #[derive(Default)]
 pub(crate) struct Reasons {
     /// The nodes that have had a fault, each with the time at which the fault ended.
@@ -138,7 +138,7 @@ impl History {
         self.commits.lock().iter().map(line).collect()
     }
 
-    /// Checks a change at the moment of its commit.
+    /// Checks the simulation's invariants against a store transaction at the moment that it is committed.
     fn check_commit(&self, change: &Txn, events: &[(EventKind, Message)]) {
         for (kind, text) in events {
             self.trace.note(format!("event {kind}: {text}"));

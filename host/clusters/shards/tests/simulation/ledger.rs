@@ -10,9 +10,10 @@
 //! If a fault empties a master that had held a write for some time, an event must report a loss, even if the write
 //! itself is excused.
 //!
-//! The mere death of a master excuses no missing write: every node comes back, and then its writes can be counted. Two
-//! losses fail the test even if an event reports them: a write that a handover or a migration leaves behind, and a
-//! write that a healthy replica had when its master came back without it while the leader was stable.
+//! A write may not go missing just because its master died: every node comes back in the simulation, and its lost
+//! writes can then be counted. Two kinds of loss fail the test even if an event reports them. One is a write lost in a
+//! handover or a slot migration. The other is a write that a healthy replica still had when its master restarted
+//! without it, provided that the Raft leader was stable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,8 +31,8 @@ use crate::trace::Trace;
 /// This long after a master receives a write, its stored sequence number includes that write. So even a new leader
 /// would notice the write's loss.
 const KNOWN: Duration = Duration::from_secs(15);
-/// How long after a master's restart its replicas are at risk of copying it, before the leader has stopped their
-/// replication.
+/// How long the leader may need after a master's restart to stop its replicas' replication. During this time they may
+/// resync from the restarted master and lose data.
 const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,11 +42,11 @@ enum Fate {
     /// The master lost the write in a fault, but another live node still had it. The write must be recovered, or be
     /// reported as lost.
     Dropped,
-    /// The master lost the write in a fault, but a healthy replica still had it and the leader was undisturbed. The
+    /// The master lost the write in a fault, but a healthy replica still had it and no fault affected the leader. The
     /// test fails unless the write is recovered.
     Protected,
-    /// The master lost the write in a fault while another live node had it, but further faults kept the leader from
-    /// reacting. The write need not be recovered.
+    /// The master lost the write in a fault while another live node still had it, but further faults kept Portolan's
+    /// leader from reacting. So the simulation does not require the write to be recovered.
     Unwatched,
     /// Faults have left no live node with the write.
     Destroyed,
@@ -66,14 +67,14 @@ struct Write {
 
 /// The nodes that may still have the writes that a master loses, and from which the leader can recover them.
 pub(crate) struct Witnesses {
-    /// The nodes that the leader can reach, keep from replicating, and promote.
+    /// The nodes that the Raft leader is able to reach, so that it can stop their replication and promote them.
     pub(crate) reachable: Vec<NodeAddr>,
     /// The reachable nodes that the leader has known as healthy replicas for a while.
     pub(crate) settled: Vec<NodeAddr>,
 }
 
-/// A `writes-lost` event in the simulation. `left` is the number of lost writes that it reports, minus the missing
-/// writes that the test has already attributed to it.
+/// A `writes-lost` event that Portolan has reported during the simulation. `left` starts as the reported number of lost
+/// writes, and drops for each missing write that the test attributes to this event.
 struct NodeReport {
     shard: u64,
     at: Instant,
@@ -201,8 +202,8 @@ impl Ledger {
         }
     }
 
-    /// Records that a fault or a request has hit a shard, or that the leader has died. The test then no longer requires
-    /// recovery of writes that a master had lost shortly before.
+    /// Records that a fault or an operator's request has affected a shard, or that the leader has died. If a master
+    /// lost writes shortly before that, the test no longer requires Portolan to recover them.
     pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>, is_fault: bool) {
         let twin = &self.twin;
         for write in &mut self.writes {
@@ -219,8 +220,8 @@ impl Ledger {
         }
     }
 
-    /// Records the death of a node. A write is marked as destroyed if its master had already lost it and only this node
-    /// still had it.
+    /// Records the death of a node. A write is marked as destroyed if the master had already lost the write and only
+    /// this node still had it.
     pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
@@ -236,7 +237,8 @@ impl Ledger {
         writes.any(|it| it.is_at(twin, node) && !it.is_at(twin, it.master(cluster)))
     }
 
-    /// Reads every write as a client does, and accounts for those that are missing.
+    /// Reads back every acknowledged write as a client would, and checks that each missing one is excused or was
+    /// reported as lost.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
         // Match each missing write to a later `writes-lost` event. Start with the newest writes, because the fewest

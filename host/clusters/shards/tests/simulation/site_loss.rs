@@ -23,7 +23,7 @@ const MANY_SEEDS: u64 = 1_000;
 const LOST: &str = "east";
 const SITES: [&str; 5] = ["east", "East", "west", "WEST", "north"];
 const NEVER: Duration = Duration::from_secs(3_600);
-/// Phrases from the forecast's reasons why a shard would not recover from a site's loss.
+/// Phrases that occur in Portolan's explanations of why it predicts that a shard would not recover from a site's loss.
 const REASONS: [&str; 7] = [
     "all of its copies",
     "no quorum",

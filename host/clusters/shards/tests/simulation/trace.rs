@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A run's log.
+/// The log of one simulation run.
 pub(crate) struct Trace {
     start: Instant,
     pub(crate) lines: Mutex<Vec<String>>,

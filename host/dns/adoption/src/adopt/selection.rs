@@ -127,8 +127,8 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // Adopt nothing at a name where the plan changes any other record set. Sets at one name affect each other, so
-        // the adoption could be the cause of that change.
+        // Take no record set under management at a domain name where the plan would change any other record set. Sets
+        // at one name affect each other, so managing one of them could be what causes that change.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",

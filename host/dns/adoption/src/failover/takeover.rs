@@ -29,8 +29,8 @@ fn cannot(reason: Message) -> SteeringError {
     ))
 }
 
-/// Refuses a request with exactly one IPv4 or exactly one IPv6 address, because that address would have no spare to
-/// fail over to.
+/// Refuses a request to set up DNS failover if it lists exactly one IPv4 or exactly one IPv6 address, because that
+/// address would have no spare to fail over to.
 pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringError> {
     for family in Family::ALL {
         let own = spec.servers.iter().map(|it| it.address).filter(|it| Family::of(*it) == family);

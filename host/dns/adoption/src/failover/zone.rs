@@ -12,7 +12,7 @@ use crate::Adoption;
 /// name.
 pub(super) const LOCAL: &str = "local";
 
-/// The zone and provider that get the records of a name.
+/// The DNS zone in which the records of a domain name are to be created, and the provider that serves that zone.
 pub(super) struct Home {
     pub(super) zone: ZoneName,
     /// The provider to use. `None` means the provider that already serves the zone.
@@ -23,8 +23,8 @@ pub(super) struct Home {
 }
 
 impl Adoption {
-    /// Finds the zone and provider for a name. Prefers a zone that is already served, then a zone that an account
-    /// lists, and last the embedded DNS server.
+    /// Finds the zone and DNS provider for a domain name. The first choice is a zone that Portolan already serves, the
+    /// second a zone that a provider account lists, and the last the embedded DNS server.
     pub(super) async fn home_of(&self, spec: &NameFailoverSpec) -> Result<Home, SteeringError> {
         let name = &spec.name;
         if !name.as_str().contains('.') {

@@ -28,7 +28,7 @@ pub struct ServiceChoices {
     pub no_default_check: bool,
     /// Renames new sites: maps each proposed site code to the code to use instead.
     pub sites: BTreeMap<SiteCode, SiteCode>,
-    /// Whether to go ahead although record sets would change at a provider.
+    /// Whether to create the proposed service even if that would change record sets at a provider.
     pub allow_changes: bool,
 }
 
@@ -67,7 +67,8 @@ pub struct ProposedSite {
     pub new: Option<Site>,
 }
 
-/// The names of a zone that have different addresses per line, and no service.
+/// The domain names of a zone that could become services: they have different addresses for different ISP lines, and no
+/// service manages them yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Proposals {
     /// How many names could become services, on all pages.

@@ -167,8 +167,8 @@ impl Proposer {
         service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes.collect()) });
         let mut sites = Vec::new();
         for (index, duty) in duties {
-            // Configure ISP lines on a new site only if no existing service runs at all sites, because such a service
-            // would start to use the site too.
+            // Put the ISP lines into a new site's own configuration only if no existing service is set to run at all
+            // sites. Such a service would otherwise start to send those lines to the new site too.
             if index >= first_new && !self.has_open_service {
                 let site = &mut self.pool.sites[index];
                 (site.lines, site.fallback) = (site_lines(&duty), Some(STANDARD_PRIORITY));
@@ -257,7 +257,8 @@ impl Proposer {
             .lines
             .keys()
             .all(|&line| site.priority(line).is_some() == duty.lines.contains(line));
-        // A site's weight is divided among its addresses of a family.
+        // A site's weight is divided among its addresses of one family (IPv4 or IPv6), so multiply the weight wanted
+        // per address by the number of addresses.
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));

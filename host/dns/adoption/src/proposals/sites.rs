@@ -10,7 +10,8 @@ use portolan_types::{Message, message};
 
 use crate::proposals::answers::Weighted;
 
-/// The sites that exist, and those that were proposed so far.
+/// The sites that already exist, and the new sites that were proposed so far while turning a zone's existing records
+/// into services.
 #[derive(Default)]
 pub(crate) struct SitePool {
     pub(crate) sites: Vec<Site>,

@@ -184,8 +184,9 @@ impl NodeConverter<'_> {
         }
     }
 
-    /// Gives a site the address families of its CocoaSyncer node. CocoaSyncer sends no addresses, so existing addresses
-    /// of those families stay, and the site's member detects the missing ones.
+    /// Gives a site the address families (IPv4, IPv6) that its CocoaSyncer node declares. CocoaSyncer does not send the
+    /// addresses themselves. So the site keeps its existing addresses of those families, and the Portolan member at the
+    /// site detects any that are missing.
     fn set_addresses(&self, site: &mut Site, network: NetworkType, before: Option<&Site>) {
         let shown =
             before.map(|site| show::network_type(site, self.snapshot.data().node(&site.code)));

@@ -42,8 +42,8 @@ pub enum Elsewhere {
     /// This member's latest probe succeeded for at least one site other than the failing target. Holds the start time
     /// of the newest such probe.
     Reached(Instant),
-    /// This member reaches no site besides the failing target: its latest probes of all other sites failed, or there
-    /// are no other sites.
+    /// This member cannot reach any other site either: its latest probes of all sites other than the failing target's
+    /// have failed, or there are no other sites.
     Unreached,
 }
 
@@ -51,8 +51,8 @@ pub enum Elsewhere {
 /// or down state itself is counted in a [`Tally`](super::Tally).
 #[derive(Debug, Clone, Default)]
 pub struct LineTally {
-    /// When the first probe of the current series of failures ended, or exceeded its expected duration if that came
-    /// first.
+    /// When the current series of failed probes began: the time at which its first probe failed or, if earlier, at
+    /// which that probe exceeded its expected duration.
     failing_since: Option<Instant>,
     vote: Option<LineVote>,
     smoothed_ms: Option<f64>,

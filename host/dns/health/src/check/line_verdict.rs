@@ -107,8 +107,9 @@ impl LineVerdict {
         let has = |vote| votes.count(vote) > 0;
         let (basis, verdict) = match votes.decision(needed) {
             Some(is_up) => {
-                // Start from the newer of two health verdicts, this ISP line's and the Raft voters', so that a failure
-                // that only the voters saw also delays the fail-back on this line.
+                // Start from the newer of two health verdicts: the one for this ISP line, and the general one of the
+                // Raft voters. A failure that only the voters saw then also delays moving this line's clients back to
+                // the recovered site.
                 let newest = || last.into_iter().chain(voters).max_by_key(|it| it.since_ms);
                 let standing = before.and_then(Self::in_force).or_else(newest);
                 let standing = standing.map_or_else(|| Verdict::presumed_up(at_ms), Clone::clone);
@@ -131,10 +132,10 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this verdict on a site may be kept for a while when the probes from inside the ISP line give no
-    /// decision. That keeps a lost answer, a restart or a new leader from causing a needless failover. An "up" verdict
-    /// is not kept if a probe from inside the line fails, or if the Raft voters have judged the site down since
-    /// `recent_ms`.
+    /// Whether this up or down verdict on a site may be kept for a while when the probes from inside the ISP line give
+    /// no decision. Keeping it prevents a needless failover after a lost answer, a restart or a change of leader. An
+    /// "up" verdict is not kept if a probe from inside the line fails, or if the Raft voters have judged the site down
+    /// since `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,

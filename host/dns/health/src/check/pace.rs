@@ -42,8 +42,8 @@ impl Default for Pace {
     fn default() -> Self {
         Self {
             interval_ms: 1_000,
-            // The default timeout exceeds one second, after which TCP resends a lost first packet (RFC 6298 §2). So a
-            // single lost packet does not fail the probe.
+            // The default timeout is longer than one second, because TCP waits one second before it resends a lost
+            // first packet (RFC 6298 §2). So a single lost packet does not fail the probe.
             timeout_ms: 1_500,
             down_interval_ms: None,
             down_timeout_ms: None,

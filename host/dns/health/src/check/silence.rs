@@ -19,8 +19,8 @@ pub struct Silence {
     lasted: Duration,
     /// The number of refused connections and wrong answers since the last successful probe.
     errors: u32,
-    /// Whether the target has failed clearly since it was last up, not just timed out briefly. If so, services fail
-    /// over without their extra wait for a silent target.
+    /// Whether the target has failed clearly since it was last up, rather than only timed out briefly. If so, services
+    /// fail over at once, without the extra time that they allow a target whose probes only time out.
     is_proven: bool,
 }
 
@@ -28,7 +28,8 @@ impl Silence {
     /// The upper limit on how long a failover is delayed when a target's probes only time out.
     pub const LONGEST: Duration = Duration::from_secs(30);
 
-    /// How many seconds a service waits for a silent target, if its clients cache an answer for `ttl` seconds.
+    /// How many seconds a DNS service waits before it fails over from a health check target that has stopped answering,
+    /// given that its clients cache DNS answers for `ttl` seconds.
     pub fn patience_s(ttl: u32) -> u32 {
         (ttl / 10).min(Self::LONGEST.as_secs() as u32)
     }

@@ -32,7 +32,7 @@ pub enum CheckKind {
     Http(HttpCheck),
     /// Whether the port accepts connections.
     Tcp { port: u16 },
-    /// Whether a TLS handshake succeeds, with a certificate that lasts long enough.
+    /// Checks that a TLS handshake succeeds, and that the server's certificate does not expire too soon.
     Tls {
         port: u16,
         /// Which certificates are accepted.
@@ -49,7 +49,7 @@ pub enum CheckKind {
     },
 }
 
-/// An HTTP request and the answers that are good.
+/// An HTTP health check: the request to send, and the responses that count as healthy.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct HttpCheck {
     /// The port to connect to.

@@ -64,8 +64,8 @@ impl Tally {
         }
     }
 
-    /// Marks a new address whose state is unknown as down, because its site is down. A single success still makes it
-    /// up.
+    /// Marks a newly added address that has no known state yet as down, because its site is down. One successful probe
+    /// is still enough to mark the address as up.
     pub fn presume_down(&mut self, at_ms: u64) {
         if self.state == TargetState::Unknown && self.inabilities == 0 {
             (self.state, self.since_ms) = (TargetState::Down, at_ms);

@@ -123,8 +123,8 @@ pub struct Verdict {
     /// When the target went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
     /// How many seconds the target's current or last outage is known to have lasted. Set only for a short outage in
-    /// which probes merely timed out. Each service tolerates such an outage for its own delay, and the value is rounded
-    /// down to one of those delays. Stored from feature level 4.
+    /// which probes merely timed out. Each service has its own delay for which it tolerates such an outage before
+    /// failing over, and the value is rounded down to one of those delays. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }
@@ -318,8 +318,8 @@ mod tests {
     }
 
     proptest! {
-        /// Among three or more voters, a single voter changes a verdict only if all others report "unknown", and then
-        /// only to up.
+        /// Among three or more voters, one voter alone can change a target's health verdict only if all others report
+        /// "unknown", and even then only from down to up.
         #[test]
         fn single_voter_cannot_change_the_verdict(up: bool, one in state(), others in vec(state(), 2..6)) {
             prop_assume!(others.iter().any(|state| *state != Some(Unknown)));
@@ -342,7 +342,8 @@ mod tests {
             prop_assert_eq!(judged(up, &[heard, silent].concat()), up);
         }
 
-        /// Neither voters that cannot probe nor a silent minority keep a target down for ever.
+        /// A target that is down becomes up again even if some voters cannot probe it, or a minority of voters does not
+        /// answer.
         #[test]
         fn target_returns_when_all_voters_that_can_probe_see_it_up(
             up in 1_usize..6, unable in 0_usize..6, silent in 0_usize..6,

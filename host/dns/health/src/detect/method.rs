@@ -123,7 +123,7 @@ pub struct Reflector {
     pub server: String,
     /// The name to query.
     pub name: String,
-    /// The type of the record in the answer.
+    /// The type of the record in which the name server returns the client's own address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub record: AddressRecord,
 }

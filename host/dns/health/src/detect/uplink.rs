@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::interface::{address_of, is_interface_name};
 
-/// An uplink is down after this many detections in a row without any answer.
+/// An uplink counts as down after this many attempts in a row to detect its public address have got no answer at all.
 const DOWN_AFTER: u32 = 2;
 /// An uplink is up again after this many successful attempts in a row to reach the address detection services. It is
 /// also the number of attempts per detection interval, so recovery takes one interval.

@@ -19,8 +19,8 @@ pub struct Difference {
     /// The ID with which an operator accepts the difference, such as `title-3fa9c1`. It changes when the compared
     /// values change.
     pub id: String,
-    /// Describes the difference with both servers' values. The text is a sentence without its subject, which is the
-    /// spare server.
+    /// Describes how the standby web server differs from the active one, with both servers' values. The text is worded
+    /// to follow the standby server's name.
     pub text: Message,
     /// Whether this difference would make clients fail after a failover to the standby server. An operator cannot
     /// dismiss such a difference as harmless.
@@ -43,8 +43,8 @@ impl Difference {
 }
 
 impl Visit {
-    /// How this visit of a spare server differs from the visit of the `active` one, for `host`. Page titles that differ
-    /// only in numbers or in the names of `sites` count as equal.
+    /// Compares what a spare server returned for `host` (this visit) with what the `active` server returned, and lists
+    /// the differences. Page titles that differ only in numbers or in the names of `sites` count as equal.
     pub fn differences_from(&self, active: &Self, host: &str, sites: &[String]) -> Vec<Difference> {
         let certificates = self.certificate.as_ref().zip(active.certificate.as_ref());
         let mut found = certificates
@@ -131,7 +131,8 @@ fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<
             ),
         ));
     }
-    // If the active server also uses short-lived certificates, the spare's renewal is late only after three quarters of
+    // The standby server's certificate expires soon. If the active server's certificate is short-lived too (valid for
+    // at most twice `NOTICE_S`), that is normal, so the standby's renewal counts as late only after three quarters of
     // its certificate's lifetime.
     let is_late = active.age_s + active.left_s > 2 * NOTICE_S || ours.age_s > 3 * ours.left_s;
     if (0..NOTICE_S).contains(&ours.left_s) && ours.left_s + DAY_S / 24 < active.left_s && is_late {

@@ -22,8 +22,8 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// The sites that get the ISP line back because a site evacuation has ended. If set, the choice treats them as the
-    /// line's current sites, instead of the sites that served during the evacuation.
+    /// The sites that get the ISP line back because a site evacuation has ended. If set, they count as the line's
+    /// current sites when its next sites are chosen, in place of those that served it during the evacuation.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All address families (IPv4, IPv6) for which the service has records.
@@ -37,7 +37,7 @@ pub(super) struct Choice<'a, S> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     Healthy,
-    /// The site is healthy again, and waits for the fail-back.
+    /// The site is healthy again, but does not get its ISP lines back until the service's fail-back rule allows it.
     Held,
     Returning,
     Draining,
@@ -159,8 +159,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         candidates
     }
 
-    /// The best site for the ISP line. If the service sets `spread` and that site is healthy and configured for the
-    /// line, also the other sites that are equally healthy and configured for the same line.
+    /// Returns the best site for the ISP line. If the service sets `spread`, and that site is healthy and configured
+    /// for the line, the result also includes the other sites that are equally healthy and configured for the same
+    /// line.
     fn best(&self, candidates: &[Candidate<'_>]) -> Vec<SiteCode> {
         let Some(first) = candidates.first() else {
             return Vec::new();

@@ -49,7 +49,8 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Merges in the sites that a policy plugin may choose from for the same ISP line in another address family.
+    /// Combines two offers for the same ISP line, one for IPv4 and one for IPv6. An offer lists the sites from which a
+    /// policy plugin may choose.
     pub(super) fn join(mut self, other: Self) -> Self {
         // The policy plugin is shown one list of current sites for both IPv4 and IPv6. Prefer the list that differs
         // from the built-in ranking's pick, so that the plugin sees its own earlier move even if only one family moved.

@@ -13,7 +13,7 @@ use super::*;
 use crate::health::Health;
 use crate::owners::moves;
 
-/// The health that a test sets for sites. All others are up.
+/// The health states that a test assigns to some sites. Sites that are not listed count as up.
 struct FixedHealth(BTreeMap<&'static str, Health>);
 
 impl HealthView for FixedHealth {

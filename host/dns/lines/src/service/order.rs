@@ -138,8 +138,8 @@ impl Service {
         rank.is_some_and(|rank| rank.tier == Tier::Lists(0))
     }
 
-    /// Whether one of the service's sites lists the line `default`. `default_sites` are the sites that list it in their
-    /// own configuration.
+    /// Whether any of the service's sites is configured to serve the ISP line `default`. `default_sites` are the sites
+    /// that have that line in their own configuration, as opposed to the service's.
     pub(crate) fn lists_default(&self, default_sites: &[&Site]) -> bool {
         let default = LineCode::default_line();
         let mut overridden = self.overrides.values().flat_map(|it| &it.lines).flatten();

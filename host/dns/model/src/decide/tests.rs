@@ -504,7 +504,7 @@ fn recognised(given: &Given, set: &RecordSet) -> bool {
     given.owned.get(&set.key).is_some_and(|owned| owned.recognises(&set.data))
 }
 
-/// The number of cases for each property test. Both together take about a second.
+/// The number of cases for each of the two property tests below. Together they take about a second.
 const CASES: u32 = 4_000;
 
 proptest! {

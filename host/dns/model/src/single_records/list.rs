@@ -20,7 +20,7 @@ const MAX_PAGES: usize = 10_000;
 pub(super) struct Listed {
     /// The records by key, with their contents and weights in canonical form.
     pub(super) records: BTreeMap<RecordKey, Vec<Record>>,
-    /// How many records have no valid key.
+    /// How many of the listed records have a name, type or ISP line that Portolan cannot represent.
     pub(super) foreign: usize,
 }
 

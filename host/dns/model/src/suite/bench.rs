@@ -12,7 +12,7 @@ const STEP: &str = "a test of its own";
 pub struct Bench<'a>(Suite<'a>);
 
 impl<'a> Bench<'a> {
-    /// Creates a bench, and asks the provider for its capabilities.
+    /// Creates a test harness for one zone of a DNS provider, and asks the provider for its capabilities.
     pub async fn new(provider: &'a dyn DnsProvider, zone: &'a ZoneName) -> Self {
         Self(held(Suite::of(provider, zone).await))
     }

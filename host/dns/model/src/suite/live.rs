@@ -13,8 +13,8 @@ pub const SUBTREE: &str = "portolan-test";
 /// The domain names at which the provider conformance suite writes its test records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// The suite writes at the names `suite-…` and at the apex of an unused zone. It refuses a zone that has records
-    /// there.
+    /// The conformance suite writes records at the names `suite-…` and at the apex of an unused zone. It refuses to run
+    /// in a zone that already has records at those names.
     Zone,
     /// The suite writes at the names `suite-…` below [`SUBTREE`], so no client of the zone notices it. It first deletes
     /// the leftovers of an earlier run, and skips the checks of ALIAS records and of a nonexistent zone.

@@ -5,7 +5,8 @@ use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, R
 
 /// The two TTLs that the suite switches between. Both exceed the minimum TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
-/// The second TTL to test at a provider that accepts only TTLs from a fixed list, and refuses two hours.
+/// The TTL that the suite tests in place of two hours, at a provider that accepts only TTLs from a fixed list and
+/// refuses two hours.
 const SIX_HOURS: u32 = 21_600;
 
 impl Suite<'_> {
@@ -57,8 +58,8 @@ impl Suite<'_> {
         self.clear(STEP, &set.key).await
     }
 
-    /// Checks that the declared text attributes can be written. Switches and lists are not tried, because a DNS service
-    /// may refuse them for the suite's addresses, or in a free plan.
+    /// Checks that the text attributes which the provider declares can be written. Boolean and list attributes are not
+    /// tried, because a DNS service may refuse them for the test addresses, or on a free plan.
     pub(super) async fn writes_the_attributes_that_it_declares(&self) -> Checked {
         const STEP: &str = "writes the attributes that it declares";
         let texts = self

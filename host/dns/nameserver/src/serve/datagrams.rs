@@ -97,7 +97,8 @@ impl Datagrams {
     pub(super) async fn send(&self, socket: &UdpSocket) {
         let mut all = Vec::from_iter(self.responses.iter().zip(&self.received));
         all.retain(|(response, _)| !response.is_empty());
-        // Batch the responses by source address, because one system call can set only one.
+        // Batch the responses by source address, because all datagrams of one system call must have the same source
+        // address.
         for batch in all.chunk_by(|(_, one), (_, other)| one.2 == other.2) {
             let (responses, receivers): (Vec<_>, Vec<_>) = batch
                 .iter()

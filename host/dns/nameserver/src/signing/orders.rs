@@ -136,8 +136,8 @@ impl ZoneSigning {
         .await
     }
 
-    /// Records an operator's confirmation that the parent has the DS records that the zone waits for. This is for a
-    /// parent that cannot be queried.
+    /// Records an operator's confirmation that the parent zone has published the DS records that this zone's DNSSEC
+    /// signing is waiting for. Use it when the parent zone cannot be queried.
     pub async fn confirm(&self, zone: &ZoneName) -> Result<SigningView, DnssecError> {
         self.change(zone, |keys| keys.confirm(zone)).await
     }

@@ -107,7 +107,7 @@ fn existing_records_are_answered() {
         ("chain.example.com. CNAME", &["chain.example.com. 300 CNAME alias.example.com."]),
         ("out.example.com. A", &["out.example.com. 300 CNAME www.example.net."]),
         ("half.example.com. A", &["half.example.com. 300 A 192.0.2.2"]),
-        // For ANY, one record set is enough.
+        // A query of type ANY is answered with only one of the name's record sets.
         ("example.com. ANY", &[&soa]),
         ("www.example.com. ANY", &["www.example.com. 300 A 192.0.2.80"]),
         ("alias.example.com. ANY", &["alias.example.com. 300 CNAME www.example.com."]),
@@ -168,7 +168,8 @@ fn clients_own_line_takes_precedence_over_default() {
         // The name exists, but has no records for clients on ISP lines other than CT.
         ("ct.example.com. A", &[], true),
         ("ct.example.com. A@CU", &[], true),
-        // No client sees a CNAME beside other records.
+        // If a name has a CNAME on one ISP line and other records on another, a client gets either the CNAME or the
+        // other records, never both.
         ("mixed.example.com. A", &["mixed.example.com. 300 A 192.0.2.10"], false),
         (
             "mixed.example.com. A@CT",

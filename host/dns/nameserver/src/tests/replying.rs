@@ -94,7 +94,8 @@ fn client_subnet_decides_the_line_or_else_the_source_address() {
     ] {
         assert_eq!(address(&ask(&plain, source, UDP)), expected, "{source}");
     }
-    // The scope is the network for which the answer is valid; 0 means everyone.
+    // The last number of each case is the expected EDNS client subnet scope: the prefix length of the network for which
+    // the answer is valid. 0 means that it is valid for all clients.
     let cases = [
         ("www.example.com.", "10.1.2.0", 24, "192.0.2.81", 8),
         ("www.example.com.", "10.0.0.0", 7, "192.0.2.81", 8),

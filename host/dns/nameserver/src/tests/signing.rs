@@ -82,7 +82,8 @@ fn with_cookie(mut query: Message, cookie: &[u8]) -> Message {
     query
 }
 
-/// The types of the records, and for an NSEC the numbers of the types in it, without RRSIG and NSEC.
+/// Summarises DNS records as the list of their types. An NSEC record also shows the type numbers in its bitmap, except
+/// those of RRSIG and NSEC.
 fn outline(records: &[Record]) -> String {
     let show = |record: &Record| match record.record_type() {
         NSEC => {

@@ -144,7 +144,8 @@ fn in_own_script(name: &str) -> String {
     Vec::from_iter(name.split('.').map(decode)).join(".")
 }
 
-/// Whether the text looks like the start of an IPv4 address, in which a trailing dot is significant.
+/// Whether the search text has only digits and dots, like the start of an IPv4 address. A trailing dot in such a text
+/// is part of what is searched for, unlike in a domain name.
 fn is_numeric(text: &str) -> bool {
     text.bytes().all(|it| it.is_ascii_digit() || it == b'.')
 }

@@ -160,7 +160,7 @@ pub(crate) fn check_values(
     given: Vec<ValueSpec>,
 ) -> Result<Vec<RecordValue>, InvalidField> {
     let mut values: Vec<RecordValue> = Vec::with_capacity(given.len());
-    // Maps each content to its index in the request and its index in `values`.
+    // Maps the text of each record value to its index in the request and its index in `values`, to detect duplicates.
     let mut places: HashMap<String, (usize, usize)> = HashMap::new();
     for (index, ValueSpec(mut value)) in given.into_iter().enumerate() {
         let fail = |why: Message| InvalidField::new(format!("{field}[{index}]"), why);

@@ -167,7 +167,7 @@ impl<'a> SnapshotHealth<'a> {
         }
     }
 
-    /// Since when a site has been up, or down, by its check.
+    /// The time since which the site has been in its current state, up or down, according to its health check.
     pub fn since_ms(&self, site: &Site) -> Option<u64> {
         let is_up = self.site(site).is_alive();
         let dead_ms = self.snapshot.dead_uplinks(site).map(|(_, at_ms)| at_ms);

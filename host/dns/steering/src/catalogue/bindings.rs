@@ -110,7 +110,7 @@ pub struct BindingView {
     /// How to connect to the provider's API.
     #[serde(flatten)]
     pub access: Access,
-    /// The word `set`, if a login for the proxy is stored.
+    /// The placeholder `set`, shown instead of the secret login for the proxy. `None` if no login is stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_login: Option<String>,
     /// The word `set`, if the key of a client certificate is stored.
@@ -337,8 +337,9 @@ impl Bindings {
         for zone in &old - &binding.zones.iter().collect() {
             txn = release_zone(&self.store, txn, name, zone, force).await?;
         }
-        // `check_beside` must run after the zones are added to the transaction. Their revision checks then fail the
-        // commit if a zone gains another provider after `check_beside` has passed.
+        // Check the zones' other providers (`check_beside`) only after the zones are added to the transaction. The
+        // transaction then guards the zones' revisions, so the commit fails if a zone gains another provider after the
+        // check.
         self.check_beside(name, &binding, is_local).await?;
         let refusal = |reason| SteeringError::invalid("plugin", reason);
         self.adopter.adopt(&binding.plugin, &format!("the provider {name}"), refusal).await?;

@@ -35,8 +35,8 @@ impl Records {
     }
 }
 
-/// Builds a transaction for each name that ends Portolan's ownership of these record sets, including at providers that
-/// have left the zone and may return.
+/// Builds one transaction per domain name. Each ends Portolan's ownership of the given record sets at that name,
+/// including at providers that no longer serve the zone but may do so again.
 pub(super) async fn giving_up(
     store: &SteeringStore,
     connections: &Connections,

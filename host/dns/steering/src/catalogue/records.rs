@@ -179,8 +179,8 @@ impl Records {
             (unsupported_types, refused) =
                 refused_by_all(&self.connections, &zone, &records, &touched, true).await?;
             attributes = match schemas_of(&self.connections, &zone).await {
-                // Fail while the plugin is loading, instead of reporting that no attributes are supported. An import
-                // would then drop the attributes in its file.
+                // Fail while the DNS provider's plugin is still loading. Reporting instead that it supports no record
+                // attributes would make an import drop the attributes in the imported file.
                 Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
                     return Err(error);
                 }

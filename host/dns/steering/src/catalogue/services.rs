@@ -198,7 +198,8 @@ impl Services {
         .await
     }
 
-    /// Gives up the ownership of a service's record sets, also at providers that have left the zone and may return.
+    /// Gives up Portolan's ownership of a service's record sets. This includes providers that no longer serve the zone,
+    /// because they may serve it again later.
     async fn disown(&self, mut txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
         for copy in ZoneCopy::all(&service.zone) {
             txn = self.disown_at(txn, service, &copy).await?;

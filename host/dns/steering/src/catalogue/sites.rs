@@ -397,7 +397,8 @@ impl Sites {
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
         let member = &self.store.member;
         check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;
-        // Only a site with a member can share that member with other sites.
+        // Load the other sites only if this site has a Raft member assigned. They are needed only to check whether they
+        // share that member.
         let sites = match site.member {
             Some(_) => self.store.load_sites(Stale).await?,
             None => Vec::new(),

@@ -89,9 +89,9 @@ pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, sou
     shrink(&mut all, bounds.all_bytes);
 }
 
-/// Reduces a history to `most` entries. An entry is dropped sooner the more often its author, and the first label of
-/// its domain name, recur in newer entries. So a program that writes `_acme-challenge` all day evicts only its own
-/// entries, even if people share its token.
+/// Reduces a zone's change history to `most` entries. An entry is dropped earlier if many newer entries have the same
+/// author, and the same first label in their domain name. So a program that writes `_acme-challenge` all day evicts
+/// only its own entries, even if people share its token.
 fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     if entries.len() <= most {
         return;

@@ -52,7 +52,7 @@ impl DeltaSet {
 pub enum DeltaState {
     /// The state of a record set.
     Set(DeltaSet),
-    /// The state of a service.
+    /// The definition of a DNS service before or after a change.
     Service(Box<Service>),
 }
 
@@ -148,8 +148,8 @@ impl Delta {
         }
     }
 
-    /// The domain names whose records this change affects. A service that moves to another name has two names, the new
-    /// one last.
+    /// The domain names whose records this change affects. If a service moves to another domain name, returns both its
+    /// old and its new name, in that order.
     pub fn names(&self) -> Vec<DomainName> {
         if let DeltaSubject::Set(key) = &self.subject {
             return vec![key.name.clone()];

@@ -83,8 +83,8 @@ struct Span {
     was_unmanaged: bool,
     /// Whether the last change left the records at the provider, unmanaged.
     is_unmanaged: bool,
-    /// The domain name of this service or A, AAAA or CNAME record set, used to detect that fixed records were converted
-    /// into a service or back. `None` for other record types.
+    /// The domain name of the changed service or record set, used to detect that fixed records were converted into a
+    /// service or back. `None` for a record set of a type other than A, AAAA or CNAME.
     shared_name: Option<DomainName>,
 }
 
@@ -137,9 +137,10 @@ impl RevertPlan {
                 }
             }
         }
-        // Handle conversions between fixed record sets and a service at the same name. If Portolan took over existing
-        // records and they were then converted, the revert must leave them at the provider, unmanaged. If records were
-        // converted and Portolan then stopped managing them, the revert must take them over again.
+        // A name's fixed record sets can be converted to a service, or the reverse. If the reverted changes first
+        // adopted existing records and then converted them, the revert must leave the records at the provider,
+        // unmanaged. If they first converted records and then stopped managing them, the revert must adopt the records
+        // again.
         let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
             let gone = spans.values().filter(|it| is_unmanaged(it));
             let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
@@ -238,8 +239,8 @@ impl RevertPlan {
         )))
     }
 
-    /// The revert's changes that have not been applied yet in this state of the store. A large revert continues with
-    /// them after it loses a race.
+    /// The revert's changes that have not been applied yet in this state of the store. A large revert resumes with
+    /// these changes after one of its transactions conflicts with a concurrent write.
     pub fn remaining(&self, state: &State) -> Result<Vec<&Delta>, SteeringError> {
         let mut desired = DesiredState::new(state, &self.zone);
         let mut remaining = Vec::new();

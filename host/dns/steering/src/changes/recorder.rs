@@ -36,8 +36,9 @@ pub struct Recorder {
     is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
-    /// Set if the request reverts earlier changes. Holds what is reverted, and the record sets and services for which
-    /// Portolan starts or stops managing records that stay at the provider.
+    /// Set if the request reverts earlier changes. The first value says which changes are reverted. The second lists
+    /// the record sets and services whose records stay at the provider while Portolan only starts or stops managing
+    /// them.
     revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
     committed: Mutex<Committed>,
 }
@@ -53,7 +54,8 @@ struct Committed {
 struct OpenEntry {
     key: String,
     entry: StoredChange,
-    /// The size of the entry's parts in bytes. `None` if the parts are too large to be stored.
+    /// The total size in bytes of the chunks that hold this history entry's changes. `None` if they are too large to be
+    /// stored.
     bytes: Option<u64>,
 }
 
@@ -86,7 +88,8 @@ impl Recorder {
         }
     }
 
-    /// Commits a transaction together with its history. The entry counts as incomplete until a commit with `is_last`.
+    /// Commits a transaction together with its entry in the zone's change history. A request may need several
+    /// transactions, so the entry counts as incomplete until one is committed with `is_last`.
     pub async fn commit(&self, txn: Txn, is_last: bool) -> Result<Revision, SteeringError> {
         let (txn, entries) = self.add(txn, is_last);
         let revision = self.store.commit(txn).await?;

@@ -121,9 +121,9 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// Returns a history entry's author and the first label of the first domain name that it changed. When the history is
-/// trimmed, an entry is evicted sooner if many newer entries have the same author and label. A large entry gets an
-/// empty label, so that it does not cause the small entries for that name to be evicted sooner.
+/// Returns a history entry's author, and the first DNS label of the first domain name that the entry changed. When the
+/// history is trimmed, an entry is evicted sooner if many newer entries have the same author and label. A large entry
+/// gets an empty label, so that it does not push out the small entries for the same name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;
@@ -151,8 +151,8 @@ async fn carry_out(
         for key in held.parts.iter().chain(own) {
             txn = txn.delete(Space::Steering, key.clone());
         }
-        // Require the history entry to be unchanged: a large request may still be adding chunks to it, and those would
-        // be orphaned.
+        // Delete the history entry only if it is unchanged. A large request may still be adding chunks to the entry,
+        // and deleting it would orphan those chunks.
         let modified = state.get(Space::Steering, &held.key).map(|it| it.modified);
         txn = txn.guard(Space::Steering, held.key.clone(), modified.unwrap_or_default());
         if txn.ops.len() >= STEP_KEYS {

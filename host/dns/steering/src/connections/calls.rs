@@ -44,8 +44,8 @@ pub struct ProviderCalls {
 }
 
 impl ProviderCalls {
-    /// Sets the priority of the calls, which `ticket` carries. By default, calls have the priority of an operator's
-    /// request to preview changes.
+    /// Sets the priority of the provider calls to that of `ticket`. Without this, the calls have the same priority as
+    /// an operator's request to preview DNS changes.
     #[must_use]
     pub fn with_ticket(self, ticket: Arc<Ticket>) -> Self {
         Self { ticket, ..self }

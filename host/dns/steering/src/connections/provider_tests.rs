@@ -30,7 +30,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 /// How long the result of a conformance test stays available.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
 
-/// A run of the conformance suite through a provider.
+/// A run of the DNS plugin conformance test suite against one configured DNS provider.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProviderTest {
     /// The plugin of the provider.

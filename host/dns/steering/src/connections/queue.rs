@@ -159,7 +159,8 @@ impl BindingQueue {
         self.turn().await
     }
 
-    /// Waits until the rate allows one more call. Fails as long as the provider has asked not to be called.
+    /// Waits until the rate limit allows one more call to the DNS provider. Fails during a wait that the provider has
+    /// asked for.
     pub async fn turn(&self) -> Result<(), ProviderError> {
         self.may_call()?;
         let (slot, now) = {

@@ -40,7 +40,8 @@ pub struct Ticket {
 type Stopwatch = Mutex<(Duration, Option<Instant>)>;
 
 impl Ticket {
-    /// Creates the priority and preemption state for reconciling these domain names.
+    /// Creates a ticket for reconciling these domain names. It holds the work's priority, and the signals by which more
+    /// urgent work can interrupt it.
     pub fn new(priority: Priority, names: BTreeSet<DomainName>) -> Arc<Self> {
         Arc::new(Self {
             priority,
@@ -54,12 +55,14 @@ impl Ticket {
         })
     }
 
-    /// Creates a ticket that gives this priority to provider calls made outside zone reconciliation.
+    /// Creates a ticket, the value that carries a priority into DNS provider calls, for calls that are not part of
+    /// reconciling a zone.
     pub fn of(priority: Priority) -> Arc<Self> {
         Self::new(priority, BTreeSet::new())
     }
 
-    /// Whether this reconcile round handles the changes at a domain name. A failover round handles only its own names.
+    /// Whether this reconcile round handles the changes at a domain name. A round that runs for a failover handles only
+    /// the names that fail over.
     pub fn covers(&self, name: &DomainName) -> bool {
         self.priority < Priority::Failover || self.names.contains(name)
     }

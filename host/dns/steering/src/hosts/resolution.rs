@@ -15,8 +15,8 @@ use portolan_verify::HostAnswer;
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 /// The longest time between two lookups of a host name, whatever its TTL.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// When a site's host name stops resolving to an address, the address is kept until the next lookup, overlapping with
-/// the new ones. That lookup follows within this time.
+/// When an address disappears from the DNS answer for a site's host name, it is kept alongside the new addresses until
+/// the next lookup. This is the longest delay before that lookup.
 const OVERLAP: Duration = Duration::from_secs(10);
 /// The most addresses that are taken from one DNS answer. A site keeps the addresses of the last two answers, and those
 /// must fit its address limit.

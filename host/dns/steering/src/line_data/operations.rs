@@ -29,7 +29,8 @@ use crate::line_data::view::LineSourceView;
 pub struct LineData {
     pub(crate) member: Member,
     pub(crate) current: watch::Sender<Arc<Current>>,
-    /// Publishes the table that maps IP addresses to lines. `current` contains it too, but changes more often.
+    /// Publishes the table that maps IP addresses to ISP lines. The `current` channel contains the table too, but also
+    /// notifies its subscribers of other changes.
     table: watch::Sender<Arc<LineTable>>,
     /// Held while the imported lists of networks are merged. Merging takes time and memory, so one task does it and the
     /// others wait for its result.

@@ -45,7 +45,7 @@ pub(crate) struct Source {
     /// The time and the outcome of the last download.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) attempt: Option<Attempt>,
-    /// Whether the next download is due at once, regardless of the interval.
+    /// Whether this list of IP networks is to be downloaded again at once, regardless of its download interval.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_due: bool,
 }

@@ -87,7 +87,8 @@ impl LineSourceSpec {
     }
 }
 
-/// Builds the options for parsing a file of networks. The line may be spelt in any way that a lines file accepts.
+/// Builds the options for parsing a file of IP networks. `line` is the ISP line that the networks belong to, in any
+/// spelling that is accepted in files that map networks to lines.
 pub(crate) fn read_options(
     line: Option<&LineCode>,
     invert: bool,

@@ -11,7 +11,8 @@ use crate::line_data::source::{CHUNK_BYTES, SOURCES, SPACE, Source, Version};
 
 const MAX_SOURCES: usize = 64;
 
-/// New IP networks that a change of a line source (an imported list of networks) may store, with their version.
+/// The version and the IP networks of a newly imported list, to be stored when a line source (a list that maps networks
+/// to ISP lines) is changed.
 pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
 
 /// Changes a line source. `decide` gets the current source, if any, and returns the new one, or `None` to delete it.

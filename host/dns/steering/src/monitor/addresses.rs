@@ -23,7 +23,8 @@ use self::claims::AddressClaims;
 pub use self::push::PushOutcome;
 use crate::monitor::health_monitor::joined;
 
-/// How soon a changed address is detected again to confirm it.
+/// After address detection finds that a site's IP address has changed, the delay before it runs again to confirm the
+/// change.
 const CONFIRM: Duration = Duration::from_secs(5);
 /// How soon address detection is retried on an uplink after it got no answer.
 const RETRY: Duration = Duration::from_secs(1);

@@ -47,9 +47,9 @@ impl Decision {
     }
 }
 
-/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the health expected once
-/// the latest probe results are confirmed; a move that it would not justify is postponed. If `leaves_out` is set, a
-/// site's dead addresses are also omitted from its records.
+/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the sites' health as it
+/// will be once the latest probe results are confirmed. A move is postponed if it would not also be made with that
+/// health. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,

@@ -44,7 +44,8 @@ struct AssignmentCache {
     /// How long each of the `targets` may be unresponsive before it counts as down. Computed only when a target first
     /// stops answering.
     patience: Option<Patience>,
-    /// The earliest time at which a decision can change without any new input.
+    /// The earliest time at which the cached assignment of ISP lines to sites can change merely because time has
+    /// passed.
     again_ms: u64,
     /// Whether all members supported omitting dead addresses from DNS records when ISP lines were last assigned to
     /// sites. Kept to detect a change.
@@ -52,7 +53,8 @@ struct AssignmentCache {
     advices: Advices,
 }
 
-/// Documents to write, and their events.
+/// The documents that an evaluation of the health checks has decided to write to the store, and the events that report
+/// those changes.
 #[derive(Default)]
 pub(crate) struct Writes {
     /// For each document: its key, the revision on which the decision is based, and the new value. `None` deletes the
@@ -89,8 +91,8 @@ impl Evaluator<'_> {
                 worker.report(&self.evaluate(&mut cache).await);
                 sleep(least).await;
                 if cache.is_settled && cache.targets.is_empty() && cache.again_ms == u64::MAX {
-                    // Nothing is checked or due, so sleep until the store changes. This cannot fail, because the
-                    // monitor keeps the snapshot channel open.
+                    // There are no health checks and no timers, so sleep until the store changes. Waiting cannot fail,
+                    // because the monitor keeps the snapshot channel open.
                     let _ = snapshots.changed().await;
                 }
                 let _ = timeout(pause - least, self.monitor.target_changed.notified()).await;

@@ -120,8 +120,8 @@ impl HealthMonitor {
         self.probe(target, target.pace().timeout(TargetState::Up)).await
     }
 
-    /// Why this member cannot run the check of a site, or of a service at that site. Reported only while the group has
-    /// no verdict on the target.
+    /// Why this member cannot run the health check of a site, or of a service at that site. Reported only while the
+    /// group has not decided whether the checked address is up or down.
     pub fn obstacle(&self, site: &Site, service: Option<&Service>) -> Option<Message> {
         let snapshot = self.store.snapshot();
         checks_at(site, service, &snapshot.addresses_at([site])).iter().find_map(|target| {

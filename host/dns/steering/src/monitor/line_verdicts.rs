@@ -18,8 +18,8 @@ use crate::monitor::reports::Observers;
 /// How long a member that checks from an ISP line may take to restart. When too few such members report, the line's
 /// health verdicts are kept for this long, plus the time needed for new check results.
 pub(crate) const RESTART_MS: u64 = 5_000;
-/// If only latencies have changed, they are stored at most this often, and only for the `LATENCIES_AT_ONCE` targets
-/// that have waited longest.
+/// The minimum interval between two store writes that update only measured latencies and no health verdict. Each such
+/// write covers only the `LATENCIES_AT_ONCE` health check targets that have waited longest.
 const LATENCY_INTERVAL_MS: u64 = 10_000;
 const LATENCIES_AT_ONCE: usize = 200;
 
@@ -27,10 +27,10 @@ const LATENCIES_AT_ONCE: usize = 200;
 /// with an empty state.
 #[derive(Default)]
 pub(crate) struct LineJudge {
-    /// For each target and line: since when its health verdict has been kept although too few members on the line
-    /// report on it.
+    /// For each health check target and ISP line: the time since which too few members on that line have reported on
+    /// the target, while its last up or down state is still being kept.
     lingering: HashMap<(TargetId, LineCode), u64>,
-    /// When health verdicts were last stored although only their latencies had changed.
+    /// The last time that health verdicts were stored only because their latencies had changed.
     latencies_stored_ms: Option<u64>,
     /// The earliest time at which a target's health verdict on an ISP line can change without new check results.
     again_ms: Option<u64>,

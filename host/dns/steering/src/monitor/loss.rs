@@ -44,13 +44,15 @@ pub struct LossVerdicts {
     pub undetected: Option<SteeringSnapshot>,
     /// The predicted state once the health checks of the dead site have failed.
     pub detected: SteeringSnapshot,
-    /// The simulated store snapshot for the last stage of a site's outage: the site's members are dead, and the health
-    /// verdicts that they gave for their ISP lines have expired. `None` if none of them checks from an ISP line.
+    /// The simulated store snapshot for the last stage of a site's outage: the members at that site are dead, and the
+    /// health check results that they reported for their ISP lines have expired. `None` if none of those members runs
+    /// health checks for an ISP line.
     pub lapsed: Option<SteeringSnapshot>,
-    /// A dead site's members stop reporting, so the health verdicts that they gave for their ISP lines expire. This is
-    /// the longest time from the detection of the outage until that expiry.
+    /// The longest time from the detection of a site's outage until the health verdicts from that site's members
+    /// expire. Those members run checks on behalf of their ISP lines, and stop reporting when the site dies.
     pub lapse_ms: u64,
-    /// The checks that cannot mark some address of the site as down, because too few voters are able to run them.
+    /// The health checks that could not declare one of the dead site's addresses down, because too few Raft voters are
+    /// able to run them.
     outvoted: HashSet<Check>,
     /// Whether the site is detected as down only because its member stops answering: the site has no health check, and
     /// the member dies with it.
@@ -71,8 +73,8 @@ impl LossVerdicts {
         let of_member =
             self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
-        // If too few voters can run any of the checks, the members on the ISP lines decide. That takes twice as long,
-        // because they must first rule out a failure of their own uplink.
+        // If no check can be run by enough Raft voters, the members that probe from inside the ISP lines decide whether
+        // the site is down. That takes twice as long, because they must first rule out a failure of their own uplink.
         let fastest = decisive
             .chain(of_member)
             .chain(self.uplink_ms)
@@ -91,8 +93,9 @@ impl SiteLoss<'_> {
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer =
             reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
-        // Usually only the dead site's targets need a new verdict. Re-evaluate all targets if the dying members' votes
-        // may matter elsewhere: one of them checks from an ISP line, or some member already sees a target as down.
+        // When predicting the loss of a site, usually only that site's health check targets need a new up/down verdict.
+        // Re-evaluate all targets if the votes of the members lost with the site may matter for other targets too: that
+        // is, if one of those members probes from an ISP line, or if any member already sees a target as down.
         let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
@@ -123,8 +126,8 @@ impl SiteLoss<'_> {
         };
         let detected = judge_at(after, self.now_ms);
         let grace_ms = judged.values().map(|it| RESTART_MS + it.0.first_verdict_ms()).max();
-        // If any members die, add one timeout period: the leader waits that long for their answers, however many they
-        // are.
+        // If any members die with the site, add one request timeout to the predicted time. The leader waits that long
+        // for the dead members' answers, and waits for all of them at once.
         let waits_ms = u64::from(!self.lost.is_empty()) * ANSWER_WITHIN.as_millis() as u64;
         LossVerdicts {
             lapsed: grace_ms
@@ -211,9 +214,9 @@ impl SiteLoss<'_> {
     }
 }
 
-/// Simulates a member that reaches no other site and so suspects its own uplink: its votes for its ISP line change from
-/// "down" to "isolated". This applies only to the targets in `outvoted`, which too few Raft voters can check to declare
-/// them down.
+/// Simulates a member that reaches no other site and so suspects its own uplink: the health votes that it casts for its
+/// ISP line change from "down" to "isolated". This applies only to the health check targets in `outvoted`: those for
+/// which too few Raft voters are left to declare them down.
 fn doubt_uplink(
     observer: &mut MemberReport,
     snapshot: &SteeringSnapshot,
@@ -240,8 +243,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies simulated verdict writes to the snapshot, but only for the health check targets in `judged`. The simulation
-/// saw no other targets, so it wrongly deletes their verdicts as obsolete.
+/// Applies the health verdicts from a simulation to the snapshot, but only for the health check targets in `judged`.
+/// The simulation saw no other targets, so its writes would wrongly delete the other targets' verdicts as obsolete.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

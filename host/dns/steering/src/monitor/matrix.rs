@@ -184,7 +184,8 @@ impl HealthMonitor {
                 let cell = checks.cell(&line, site, &health_view);
                 let history = histories.remove(&(line.clone(), site.code.clone()));
                 let LineHistory { mut latencies, outages } = history.unwrap_or_default();
-                // The current interval has no mean until it ends, so show the latest latency for it.
+                // The latency history has no mean for the current time interval until that interval ends, so show the
+                // latest latency in its place.
                 let present = latencies.get_mut(&LineHistory::step_of(health_view.now_ms));
                 if let Some((stored, latency_ms)) = present.zip(cell.latency_ms) {
                     *stored = latency_ms;

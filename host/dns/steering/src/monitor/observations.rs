@@ -77,8 +77,8 @@ pub(crate) struct Cursor {
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Report {
-    /// The observations that have changed since the request's cursor, or all of them if that cursor is from another
-    /// epoch.
+    /// The health check results that have changed since the position (`cursor`) given in the request. Contains all
+    /// results if that cursor is no longer valid because the member has since restarted or dropped a target.
     Changes {
         cursor: Cursor,
         changed: Reported,
@@ -86,7 +86,8 @@ pub(crate) enum Report {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         line: Option<LineCode>,
     },
-    /// All observations. Used if one of the two members runs a release without cursors.
+    /// All of a member's health check results, rather than only the changed ones. Used if the asking or the answering
+    /// member runs a release that cannot exchange only the changes.
     All(Reported),
 }
 

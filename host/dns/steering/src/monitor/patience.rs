@@ -16,7 +16,8 @@ use portolan_types::Message;
 use super::observations::TargetObservation;
 use super::reports::{MemberReport, MemberReports};
 
-/// For each target, the seconds of silence that the names which depend on it tolerate before they fail over.
+/// For each health check target, how many seconds it may go without answering before the DNS services that depend on it
+/// fail over. Services can differ in this, so a target has a set of values.
 pub(super) struct Patience(HashMap<TargetId, BTreeSet<u32>>);
 
 impl Patience {
@@ -40,10 +41,11 @@ impl Patience {
         all
     }
 
-    /// Adjusts the members' health reports, before the vote on each target, for services that tolerate short outages. A
-    /// target that times out still counts as up while every service that uses it tolerates an outage of that length.
-    /// Otherwise the reported length of the outage is rounded down to the longest tolerated duration that it has
-    /// reached. The adjusted reports include that length only if `can_store` is set.
+    /// Adjusts the members' health reports, before the vote on each target, for services that are configured to
+    /// tolerate short outages. A target whose probes time out still counts as up as long as every service that uses it
+    /// tolerates an outage of that length. After that, the outage's reported length is rounded down to the longest of
+    /// the services' tolerances that it has reached. The adjusted reports include that length only if `can_store` is
+    /// set.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,

@@ -120,7 +120,8 @@ struct StepMean {
     /// When the latency was last sampled. For the time-weighted mean, `latency_ms` counts as constant since then.
     looked_ms: u64,
     latency_ms: Option<u32>,
-    /// The sum of each latency times its duration. `measured_ms` is the sum of the durations.
+    /// The sum of the latency samples, each multiplied by the time for which it was current. Dividing by `measured_ms`,
+    /// the sum of those times, gives the time-weighted mean.
     weighted: u64,
     measured_ms: u64,
 }

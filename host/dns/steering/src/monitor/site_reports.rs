@@ -1,4 +1,4 @@
-//! The state of sites, as this member sees it, for reports to others.
+//! Builds reports on the state of each site, as this member sees it.
 
 use std::collections::BTreeMap;
 

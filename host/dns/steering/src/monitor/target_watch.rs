@@ -18,8 +18,9 @@ use crate::monitor::vantage::Vantage;
 /// How many probes of one target may be under way together.
 const MOST_AT_ONCE: u32 = 3;
 
-/// The number of consecutive failures of one check across all addresses of one site and family. The count survives
-/// address changes, so a site is found down even if its addresses change faster than each can fail.
+/// The number of consecutive failures of one health check, summed over all of a site's addresses in one IP family. The
+/// count survives address changes, so a site is found to be down even if no single address lasts long enough to fail
+/// the required number of probes.
 #[derive(Clone, Default)]
 pub(crate) struct Failures(Arc<AtomicU32>);
 
@@ -88,8 +89,8 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// Lets a site's new address start as down, before its first probe, if the site's other addresses have reached the
-    /// check's failure threshold. Returns that initial observation, or `None` if they have not.
+    /// Marks a site's new address as down before its first probe, if the site's other addresses have already failed
+    /// often enough to count as down. Returns that initial observation, or `None` if they have not failed that often.
     pub(crate) fn inherit(&mut self, of_site: &Failures, now_ms: u64) -> Option<TargetObservation> {
         of_site.are_enough(&self.pace).then(|| {
             self.tally.presume_down(now_ms);
@@ -179,8 +180,8 @@ impl<'a> TargetWatch<'a> {
         if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
             self.silent_at = Some(ended);
         }
-        // Keep the target under suspicion for two probe rounds after a timeout. If this member's own link caused the
-        // timeout, the other targets need that long to show as failing too.
+        // Remember a timeout of this target for two probe rounds. If this member's own network link caused the timeout,
+        // the probes of the other targets need that long to fail too.
         let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
             + self.pace.timeout(TargetState::Down);
         self.silent_at.take_if(|at| ended > *at + 2 * round);

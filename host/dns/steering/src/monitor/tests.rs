@@ -26,7 +26,8 @@ fn put(snapshot: &mut SteeringSnapshot, key: &str, value: Option<bytes::Bytes>) 
     snapshot.apply(key, record.as_ref());
 }
 
-/// A snapshot with three sites and two services, which the voters see up.
+/// A DNS steering snapshot for tests, with three sites and two services. The Raft voters' health checks report all of
+/// them as up.
 pub(crate) fn snapshot() -> SteeringSnapshot {
     let mut snapshot = SteeringSnapshot::default();
     let documents = json!({

@@ -30,8 +30,9 @@ pub(crate) struct Vantage(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     groups: Vec<Peers>,
-    /// The targets that this member votes on for its ISP line. Each has its address, and the indexes of those `groups`
-    /// of other targets whose probes show whether this member's uplink works.
+    /// The health check targets that this member votes on for its ISP line. Each value holds the target's address and
+    /// indexes into `groups`. Those groups list other targets, whose probes show whether this member's own uplink
+    /// works.
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
     /// The targets whose latest probe succeeded, each with the start time of that probe.
     reached: HashMap<TargetId, Instant>,
@@ -56,11 +57,11 @@ impl Vantage {
     /// Chooses reference targets for each health check target. A failed probe is blamed on the site only if a reference
     /// target is reachable; otherwise this member's own uplink may be down.
     ///
-    /// For a service's check, the references are the same check at other sites. So a check that this member cannot pass
-    /// anywhere (for lack of a certificate, say) causes no failover. For a site's own check, the references are all
-    /// checks except those of last-resort sites. So reaching only a last resort does not cause a failover to it. The
-    /// member's own site is never used, because checking it does not test the uplink and may fail from behind the
-    /// site's router.
+    /// For a service's check, the reference targets are the same check at other sites. So a check that fails everywhere
+    /// from this member (for lack of a certificate, say) causes no failover. For a site's own check, they are all
+    /// checks except those of last-resort sites. So a member that reaches only a last-resort site does not cause a
+    /// failover to it. The member's own site is never a reference, because checking it does not test the uplink and may
+    /// fail from behind the site's router.
     pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document);
@@ -108,7 +109,8 @@ impl Vantage {
         votes
     }
 
-    /// Whether this member currently reaches a target that is comparable to `id`, which shows that its uplink works.
+    /// Whether this member currently reaches some other health check target comparable to `id`. If it does, a failure
+    /// of `id` is not caused by this member's own internet uplink.
     pub(crate) fn elsewhere(&self, id: &TargetId) -> Elsewhere {
         let newest = self.0.lock().reached_peers(id).map(|(_, at)| at).max();
         newest.map_or(Elsewhere::Unreached, Elsewhere::Reached)
@@ -120,8 +122,9 @@ impl Vantage {
         Arc::clone(self.0.lock().bells.entry(id.clone()).or_default())
     }
 
-    /// Triggers early probes of a few other targets after `id` has failed. This member votes `id` down only once
-    /// another probe shows that its own uplink works, and that should not wait for the regular interval.
+    /// Triggers early probes of a few other targets after a probe of the target `id` has failed. This member votes that
+    /// `id` is down only once a successful probe of another target shows that its own uplink works. Probing early
+    /// avoids waiting a regular interval for that proof.
     pub(crate) fn call_peers(&self, id: &TargetId) {
         let known = self.0.lock();
         let mut peers = Vec::from_iter(known.reached_peers(id));

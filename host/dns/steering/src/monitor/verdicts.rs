@@ -55,8 +55,8 @@ pub(crate) fn changed_verdicts(
     writes
 }
 
-/// For how many seconds a majority of the voters has had no answer from the target. [`u32::MAX`] if its failure must
-/// cause a failover at once, whatever a service tolerates.
+/// For how many seconds a majority of the voters has had no answer from a health check target. [`u32::MAX`] if the
+/// target's failure must cause a failover at once, even for services that tolerate a short time without answers.
 fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     let mut all = Vec::from_iter(reports.voters().map(|voter| {
         let down = voter

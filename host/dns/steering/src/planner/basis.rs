@@ -28,7 +28,8 @@ impl Basis {
         txn.guard(Space::Steering, key.as_str(), *revision)
     }
 
-    /// Adds guards on all stored documents that the planned record changes at a domain name are based on.
+    /// Adds conditions to a transaction, so that it fails if any stored document behind the planned record changes at
+    /// this domain name has changed.
     pub(crate) fn guard(&self, txn: Txn, name: &DomainName) -> Txn {
         let guard = |txn: Txn, prefix: &str, read: &HashMap<DomainName, Revision>| {
             let key = keys::at_name(prefix, &self.zone, name);

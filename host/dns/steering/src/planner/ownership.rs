@@ -39,16 +39,16 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
-    /// Treats all owned record sets like those left by an earlier provider: if they are not desired any more, they
-    /// become unmanaged instead of being deleted. This keeps deletions from staying pending in a zone that Portolan
-    /// only watches.
+    /// Treats all record sets that Portolan owns as it treats those written through a zone's previous provider: once
+    /// they are no longer desired, they become unmanaged instead of being deleted. Otherwise their deletions would stay
+    /// pending in a zone that Portolan only watches.
     pub(super) fn inherit_all(&mut self) {
         self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
     }
 
-    /// Record sets written through the zone's previous provider are normally protected from deletion. Returns the
-    /// exceptions: those that a service or an operator-defined record still manages. They may be deleted, for example
-    /// when paused or when their server is dead.
+    /// Record sets that were written through the zone's previous provider are normally protected from deletion. Returns
+    /// the exceptions: sets that a service or an operator-defined record still manages. Portolan may delete those, for
+    /// example when they are paused or their server is dead.
     pub(super) fn still_declared(
         &self,
         desired: &[Desired],

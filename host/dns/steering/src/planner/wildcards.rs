@@ -19,9 +19,9 @@ pub(crate) fn is_below_wildcard(store: &SteeringStore, zone: &ZoneName, name: &D
     keys.any(|key| store.member.peek(Space::Steering, &key).is_some())
 }
 
-/// A DNS wildcard does not match an empty non-terminal (a name that has only subdomains). Returns the CNAMEs that fill
-/// these gaps under services' wildcard names. `scope` selects the names to examine; `records` and `services` must be
-/// loaded for those names.
+/// Returns the extra CNAMEs that services with wildcard names need. A DNS wildcard does not match an empty non-terminal
+/// (a name that has subdomains but no records), so each such name gets a CNAME. `scope` selects the names to examine;
+/// `records` and `services` must be loaded for those names.
 pub(super) async fn cnames(
     store: &SteeringStore,
     zone: &ZoneName,

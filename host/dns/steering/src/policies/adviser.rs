@@ -1,4 +1,5 @@
-//! The leader's loop: it calls the policy of a service when the input has changed, and keeps the results.
+//! The leader's loop for steering policy plugins: it calls a service's policy whenever the policy's input has changed,
+//! and keeps the results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use crate::policies::status::{self, Outcome};
 /// How often the inputs of steering policies are rebuilt even if the store has not changed. They also change with time
 /// (waiting periods end, reported load expires) and when plugins are loaded or removed.
 const TICK: Duration = Duration::from_secs(1);
-/// The minimum time between two passes over the policies, so that a burst of changes leads to one call.
+/// The minimum time between two checks of which steering policies must be called, so that a burst of changes leads to a
+/// single call of a policy.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The delay before a policy call is retried, if its failure may have been temporary.
 const RETRY: Duration = Duration::from_secs(30);

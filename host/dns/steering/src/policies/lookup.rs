@@ -67,13 +67,15 @@ impl Policies {
         self.advices.borrow().clone()
     }
 
-    /// Calls the policies whenever their input changes, until `term` ends.
+    /// Runs on the leader: calls the services' steering policy plugins whenever their input changes, until `term` is
+    /// cancelled.
     pub async fn lead(&self, term: CancellationToken, worker: Worker) {
         // Use a separate task, so that building the inputs of many services does not delay a failover.
         let mut task = AbortOnDropHandle::new(tokio::spawn(Adviser::new(self.clone()).run(worker)));
         if term.run_until_cancelled(&mut task).await.is_none() {
             task.abort();
-            // Wait until the task has ended, or it could publish advice that survives into the next term.
+            // Wait until the aborted task has ended. Otherwise it could still publish a policy plugin's proposals,
+            // which would then survive into the next leadership term.
             drop(task.await);
         }
         self.advices.send_replace(Advices::default());

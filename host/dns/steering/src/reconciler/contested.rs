@@ -64,8 +64,8 @@ impl ContestedSets {
         self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
     }
 
-    /// Sets `has_held` on each record set that Portolan rewrote after an outside change and that the latest read shows
-    /// intact.
+    /// Records which of Portolan's repairs have lasted: sets `has_held` on each record set that Portolan rewrote after
+    /// an outside change, if the latest read of the zone shows the set still as Portolan wrote it.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
         for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
             if let Some(repairs) = self.0.get_mut(&action.key)
@@ -76,9 +76,9 @@ impl ContestedSets {
         }
     }
 
-    /// Whether this repair proves that another writer keeps changing the record set, and not just that the provider
-    /// normalises a TTL or a text. Besides enough recent repairs, it requires that an earlier repair was read back
-    /// intact, or that the set points to a server that Portolan did not write.
+    /// Whether the need to restore this record set proves that another writer keeps changing it, and not just that the
+    /// provider normalises a TTL or a text. The set must have been restored often enough recently. In addition, either
+    /// an earlier restoration was read back intact, or the set points to a server that Portolan did not write.
     pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
         let sets = action.before.as_ref().zip(action.after.as_ref());
         let leads_elsewhere = action.key.leads_to_servers()

@@ -8,7 +8,7 @@ use portolan_steering_store::ZoneCopy;
 
 use crate::meter::Meter;
 
-/// The latest results of reconciling each zone copy, for one term of this member as leader.
+/// The latest results of reconciling each zone at each of its DNS providers, for one term of this member as leader.
 pub(super) struct ZoneGauges {
     meter: Arc<Meter>,
     copies: Mutex<BTreeMap<ZoneCopy, Figures>>,

@@ -190,7 +190,8 @@ impl Scheduler {
         let (mut zones, revision) = store.names(keys::ZONES, consistency).await?;
         zones.extend(store.names(keys::ZONE_SERVICES, consistency).await?.0);
         self.copies = store.copies(Consistency::Stale).await?;
-        // End the tasks of providers that left their zones while changes were not being watched.
+        // End the reconciliation task of each provider that was removed from its zone while this scheduler was not
+        // watching the store.
         for copy in Vec::from_iter(self.tasks.keys().cloned()) {
             if !self.copies.of(&copy.zone).iter().any(|it| it.copy == copy) {
                 self.end_task(&copy);
@@ -333,7 +334,8 @@ impl Scheduler {
         }
     }
 
-    /// After a change of a cluster or a site resource, schedules a failover for each service whose nodes have changed.
+    /// After a cluster or a site resource has changed, finds the DNS services that point to its nodes and whose
+    /// addresses are now different. Schedules an update of their records with failover priority.
     async fn follow_clusters(&mut self, key: Option<&str>) {
         for service in self.moved_clusters(key).await {
             self.service_due(service.as_str(), Priority::Failover);
@@ -408,7 +410,8 @@ impl Scheduler {
         task
     }
 
-    /// Makes every zone due, after a change that may affect them all. They are read with the priority of regular reads.
+    /// Schedules every zone for reconciliation, after a change that may affect them all. The zones are read with the
+    /// same priority as periodic reads.
     fn all_due(&mut self) {
         for copy in Vec::from_iter(self.tasks.keys().cloned()) {
             self.task(copy).zone_changed(Priority::Regular);

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Observation, RecordData, RecordKey, RecordSet};
 
-/// After this many writes in a row with side effects on other record sets, the provider is held responsible.
+/// After this many writes in a row during which other record sets changed too, those changes are blamed on the DNS
+/// provider rather than on coincidence.
 const NO_COINCIDENCE: u32 = 3;
 
 /// Detects changes in one zone that Portolan did not ask for. Detection is best effort: the state is only in memory, so

@@ -24,8 +24,8 @@ struct Unmade {
 }
 
 impl WhatIf {
-    /// Compares the changes that Portolan would now make in a part of a watch-only zone with those it would have made
-    /// earlier, and returns the texts of the resulting events.
+    /// For part of a watch-only zone, compares the record changes that Portolan would make now with those that it would
+    /// have made at the previous check. Returns the texts of the events that report the differences.
     pub(crate) fn compare(
         &mut self,
         scope: &Scope,

@@ -133,8 +133,9 @@ impl ZoneMemory {
         }
     }
 
-    /// Updates the time between zone reads that the status shows: the planned interval plus `waited`, the delay of the
-    /// last periodic read. Small differences are ignored, because every change of the status is stored.
+    /// Updates the interval between zone reads that the status shows: the planned interval plus `waited`, the time by
+    /// which the last periodic read was delayed. Small differences are ignored, because every change of the status
+    /// causes a write to the store.
     pub(crate) fn read_after(&mut self, least: Duration, waited: Duration) {
         let interval = self.interval(least) + Duration::from_secs(waited.as_secs());
         let ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
@@ -194,7 +195,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Returns the record sets that changed together with the last write, although Portolan did not ask for it.
+    /// Returns the record sets that changed at the provider as a side effect of Portolan's last write, although that
+    /// write did not include them.
     ///
     /// # Errors
     /// If unrequested changes have followed Portolan's writes too often to be a coincidence. Each further occurrence
@@ -210,9 +212,9 @@ impl ZoneMemory {
         let zone = &self.status.zone;
         tracing::warn!(%zone, count = changed.len(), key = %first, "more has changed than was asked for");
         if let Some(times) = self.unmanaged.is_no_coincidence() {
-            // `times` writes in a row have also changed record sets that Portolan did not ask to change. Raise the
-            // zone's failure count to that number, so that the backoff grows although the reconciliations in between
-            // succeeded.
+            // On each of the last `times` writes, record sets also changed that Portolan did not ask to change. Raise
+            // the zone's failure count to `times`, so that the backoff grows even though the reconciliations between
+            // those writes succeeded.
             self.failures = self.failures.max(times);
             return Err(SteeringError::Unavailable(message!(
                 "dns-times-row-more-changed-zone",
@@ -230,10 +232,10 @@ impl ZoneMemory {
         Ok(changed.into_iter().map(trouble).collect())
     }
 
-    /// Splits a zone's planned record changes into those to send now and those that are backing off. Forgets attempts
-    /// at changes that are not planned any more. A deletion waits while another change at the same name waits, because
-    /// that change may create the replacement. A change that undoes somebody else's edit, and for which `is_urgent` is
-    /// true, backs off only after a failure.
+    /// Splits a zone's planned record changes into those to send now and those that must wait before a retry. Forgets
+    /// earlier attempts at changes that are no longer planned. A deletion waits while another change at the same name
+    /// waits, because that change may create the replacement record. A change that undoes somebody else's edit, and for
+    /// which `is_urgent` is true, is delayed only if its last attempt failed.
     pub(crate) fn sort(
         &mut self,
         scope: &Scope,
@@ -325,7 +327,7 @@ impl ZoneMemory {
         tried.rejected_ms = error.is_rejection().then(now_ms);
     }
 
-    /// When the provider rejected a change that is still due.
+    /// The time at which the provider rejected the still pending change of this record set, if it did.
     pub(crate) fn rejected_ms(&self, key: &RecordKey) -> Option<u64> {
         self.tried.get(key)?.rejected_ms
     }

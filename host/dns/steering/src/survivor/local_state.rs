@@ -17,12 +17,12 @@ pub(crate) struct LocalState {
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The ISP lines that this member lets the leader move to another site. The member must have a quorum. It must not
-    /// hold or claim the line from a time without a quorum, have a DNS write in flight, or have a takeover that it has
-    /// yet to report to the group.
+    /// The ISP lines that this member allows the leader to move to another site. A line is listed only if this member
+    /// has a quorum, does not still hold or claim the line from a time without a quorum, has no DNS write in flight,
+    /// and has no takeover left to report to the group.
     pub(crate) free: BTreeSet<LineKey>,
-    /// The ISP lines that no site has taken over or claimed during a loss of quorum. Sites announce both in TXT records
-    /// in the zone, which this member has read.
+    /// The ISP lines that no site has taken over, or announced that it wants to take over, during a loss of quorum.
+    /// This member knows that from the TXT records that the sites publish in the zone.
     pub(crate) clear: BTreeSet<LineKey>,
     pub(crate) status: SurvivorStatus,
     pub(crate) error: Option<Message>,

@@ -1,5 +1,6 @@
-//! Before the leader moves a line that sites may also move without a quorum, it asks the members whether a site that is
-//! cut off from the group has taken the line over.
+//! Coordinates the leader with survivor mode, in which sites fail over ISP lines by themselves while they have no
+//! quorum. Before the leader moves such a line, it asks the members whether a site that is cut off from the group has
+//! taken the line over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,7 +51,8 @@ impl MovePermit {
 }
 
 impl SurvivorSupervisor {
-    /// Registers the handler that tells the leader which ISP lines it may move to another site.
+    /// Registers the handler that tells the leader which ISP lines it may move to another site without conflicting with
+    /// a site that took them over during a loss of quorum.
     pub(super) fn answer_leader(self: &Arc<Self>) {
         peers::answer(&self.store.member, self, LINES, |supervisor, zone| {
             let zone = ZoneName::parse(str::from_utf8(zone).ok()?).ok()?;
@@ -91,9 +93,10 @@ impl SurvivorSupervisor {
     }
 }
 
-/// Returns the record sets that the leader must not change, because a site may have taken over their ISP line without a
-/// quorum. A line may move only if every member that answered reports it as free. If a member did not answer, another
-/// must also confirm from the sites' TXT records that no site claims the line.
+/// Returns the record sets that the leader must not change, because a site may have taken over their ISP line while
+/// there was no quorum. A line may move only if every member that answered reports that it has not taken the line over.
+/// If some member did not answer, at least one that did must also confirm from the sites' TXT records that no site
+/// claims the line.
 fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);

@@ -22,8 +22,8 @@ pub struct SurvivorPlan {
     /// The store revision of the last change to the documents that this configuration for failover without a quorum is
     /// derived from.
     pub(crate) revision: u64,
-    /// Sites number the failover actions that they take without a quorum. This is the highest number that the group has
-    /// already merged into its history.
+    /// Sites give a sequence number to each DNS failover action that they take while the Raft group has no quorum. This
+    /// is the highest such number that the group has already merged into its history.
     pub(crate) floor: u64,
     /// One rule for each ISP line that can fail over without a quorum. It names the line's home site and the sites that
     /// may take it over, in order.

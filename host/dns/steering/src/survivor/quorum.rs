@@ -92,8 +92,9 @@ impl QuorumWatch {
 }
 
 impl QuorumEvidence {
-    /// Decides whether the group has a quorum. A leader that this member hears but cannot reach may have one, so the
-    /// quorum counts as lost only if that leader itself says so.
+    /// Decides whether the group has a quorum. If this member receives the leader's messages but cannot reach the
+    /// leader, the group may still have a quorum. In that case the quorum counts as lost only if the leader itself
+    /// reports so.
     fn quorum(&self, others: &BTreeSet<MemberId>) -> Quorum {
         let of_leader = self.leader.and_then(|leader| self.reached.get(&leader));
         let leader_has_none = of_leader == Some(&Some(Quorum::Lost));

@@ -252,7 +252,7 @@ impl ZoneRunner {
         };
     }
 
-    /// The state of the sites, according to this member's own checks.
+    /// Whether each site can serve its DNS lines, judged only by this member's own health checks.
     fn verdicts(&self, plan: &SurvivorPlan) -> Verdicts {
         let checks = OwnChecks::of(&self.supervisor);
         let mut verdicts = Verdicts::new();
@@ -286,8 +286,8 @@ impl ZoneRunner {
         self.publish(state);
     }
 
-    /// Publishes why failover without a quorum could not start for the zone. In that case this member has taken over no
-    /// ISP lines, so it need not block the leader's own failovers.
+    /// Publishes why DNS failover without a Raft quorum could not start for the zone. This member then cannot have
+    /// moved any ISP line to its own site, so it has no reason to block the failovers that the leader makes.
     fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
         tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;

@@ -96,8 +96,9 @@ impl Stage {
 #[tokio::test]
 async fn an_outage_of_five_minutes_loses_nothing() {
     let stage = Stage::new().await;
-    // Let the reconciler go idle before the outage starts. Otherwise its call would fail just before the failover's
-    // first call, which ignores the backoff, and the two calls would have no pause between them.
+    // Let the reconciler go idle before the outage starts. Otherwise a routine provider call would fail just before the
+    // failover's first call. A failover ignores the retry backoff, so the test would see two calls with no pause
+    // between them.
     stage.time.pass(2 * SECOND).await;
     let twin = &stage.rig.twin;
     let (stood, writes) = (twin.all(), stage.writes());

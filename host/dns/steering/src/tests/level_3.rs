@@ -1,4 +1,5 @@
-//! What steering stores from feature level 3. Every later release must read it without a loss.
+//! Tests the format of the documents that DNS steering stores at feature level 3. Every later release must read them
+//! without losing a field.
 
 use portolan_lines::{Service, Site};
 use portolan_steering_store::History;

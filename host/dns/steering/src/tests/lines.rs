@@ -294,7 +294,8 @@ async fn a_site_that_is_needed_is_not_deleted_by_mistake() {
     assert!(refused.to_string().contains("serves shop"), "{refused}");
     steering.catalogue.sites.delete("sh", None, true).await.unwrap();
 
-    // The service names a site that was deleted. It can still be changed; only naming another missing site is refused.
+    // The service still refers to a site that was deleted. The service can be changed anyway; only a change that refers
+    // to another nonexistent site is refused.
     let patch = |patch| steering.catalogue.services.patch("shop", patch, None);
     let patched = patch(json!({"ttl": 120})).await.unwrap();
     let trouble = patched.trouble.unwrap();

@@ -9,8 +9,8 @@ use crate::reconciler::{RecordTroubleKind, ZoneState};
 const WWW: (&str, &[&str]) = ("www A", &["192.0.2.1"]);
 const FTP: (&str, &[&str]) = ("ftp A", &["192.0.2.2"]);
 
-/// Sets up a zone that is in sync and has an unmanaged record. Then the provider starts to lie, and another record is
-/// desired.
+/// Sets up a zone that is in sync and has a record that Portolan does not manage. Then calls `lie` to make the provider
+/// give false answers, and adds another desired record.
 async fn lied_to(lie: impl FnOnce(&Rig)) -> Rig {
     let rig = Rig::bound().await;
     rig.twin.put(set("aaa A", &["192.0.2.99"]));

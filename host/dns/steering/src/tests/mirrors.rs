@@ -41,8 +41,8 @@ impl Providers for Vendors {
     }
 }
 
-/// The zone is delegated to the name servers of both vendors. The first vendor's server treats the leader as a client
-/// on the line CT.
+/// Simulates a zone that is delegated to the name servers of both DNS vendors. The first vendor's server answers the
+/// leader's queries as if they came from the ISP line `CT`.
 #[async_trait]
 impl NameServers for Vendors {
     async fn resolve(

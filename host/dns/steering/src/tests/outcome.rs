@@ -269,8 +269,8 @@ impl Run {
         let in_use = sites.clone().filter(|it| !self.drained.contains(it.0));
         let healthy = in_use.flat_map(|it| it.1).filter(|it| !dead.contains(*it));
         let healthy: BTreeSet<&IpAddr> = healthy.collect();
-        // Ignore the addresses of a site that is given by a host name: they do not count when deciding whether the
-        // service has IPv6.
+        // When deciding whether the service has IPv6, ignore the addresses of sites that are configured with a host
+        // name instead of IP addresses.
         let mut own = sites.flat_map(|it| it.1).filter(|it| !HOST_ADDRESSES.contains(*it));
         let has_ipv6 = own.any(IpAddr::is_ipv6);
         let name = key(&format!("{service} A")).name;
@@ -300,8 +300,8 @@ impl Run {
         unhealthy.or_else(|| troubles.first().map(|it| format!("left: {}", it.message)))
     }
 
-    /// Polls the check `broken`, which describes a violated expectation or returns `None`, until it has returned `None`
-    /// for the duration `QUIET`. Fails after `patience`.
+    /// Polls `broken`, which returns a description of what is wrong, or `None` if all is well. Succeeds once it has
+    /// kept returning `None` for the duration `QUIET`, and fails after the timeout `patience`.
     async fn settles(
         &self,
         patience: Duration,

@@ -212,7 +212,7 @@ async fn a_throttling_provider_is_left_alone_as_long_as_it_asks() {
     assert!(rig.twin.read_calls() <= reads + 1, "it is not read meanwhile either");
     rig.in_sync().await;
 
-    // The provider is also left alone when only a single change is throttled.
+    // Portolan also pauses its calls when the provider throttles only a single change instead of the whole call.
     rig.twin.refuse_set(&key("ftp A"), throttled);
     let calls = rig.twin.apply_calls();
     rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;

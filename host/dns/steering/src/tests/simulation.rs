@@ -39,8 +39,8 @@ enum Rule {
     Reference,
 }
 
-/// For each ISP line's DNS record, the addresses that it has passed through since any site's health last changed, in
-/// order.
+/// For each ISP line's DNS record, the successive addresses that it has pointed to since any site's health last
+/// changed.
 type Passed = BTreeMap<RecordKey, Vec<String>>;
 
 /// The health of the sites.
@@ -208,8 +208,9 @@ impl Run {
         futures_util::FutureExt::now_or_never(describe).unwrap().unwrap()
     }
 
-    /// One simulated reconcile round, in the same steps as the daemon's: read, decide, store the intent, make the
-    /// changes, store the outcome. Sometimes the leader dies in between, and the next one knows only the store.
+    /// One simulated reconcile round, in the same steps as the daemon's: read the zone, plan the changes, store the
+    /// plan, make the changes, store the outcome. Sometimes the leader dies between two steps, and the next leader
+    /// knows only what was stored.
     async fn round(&mut self, owners: &Owners) {
         let composed = self.composed(owners);
         let sets = self.twin.all().into_iter();

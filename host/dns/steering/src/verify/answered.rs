@@ -91,7 +91,8 @@ impl Steering {
                 self.verifier.accept_unheld(copy, &servers, &mut expected).await?;
             }
             let (reports, turn) = self.verifier.verifier.verify(&servers, &expected, true).await;
-            // Ignore a silent server, such as one at the dead site: it gives no client an old answer.
+            // Ignore a name server that does not answer, such as one at the failed site, because it cannot give any
+            // client an outdated answer.
             let (mut except, mut is_asked) = (BTreeSet::new(), false);
             for report in &reports {
                 let answers = report.lines.iter().flat_map(|line| &line.answered);

@@ -17,7 +17,7 @@ use crate::planner::Survey;
 
 /// How often to check whether the zone's reconcile round has ended.
 const ROUND_POLL: Duration = Duration::from_millis(20);
-/// The time before the provider, or a server, is asked again.
+/// The delay before the DNS provider or a name server is queried again, while waiting for changed records to be served.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Whether a record set has one of the types that Portolan writes for services: A, AAAA or CNAME.

@@ -40,7 +40,7 @@ struct Sample {
     began: Instant,
 }
 
-/// The changes whose propagation delay is being measured, at most one for each provider.
+/// The DNS record changes whose propagation to the name servers is being timed, at most one for each provider.
 #[derive(Default)]
 pub(super) struct Samples {
     /// For each provider, the record change whose propagation delay is to be measured. `None` while a task is measuring
@@ -87,8 +87,8 @@ impl Samples {
     }
 }
 
-/// Measures how long the record changes that reconcile rounds submit as samples take to reach the name servers. It
-/// never returns.
+/// Measures how long DNS record changes take to reach the name servers, using sample changes that the reconciler
+/// submits. Never returns.
 pub(crate) async fn measure_delays(parent: &Arc<ZoneVerifier>) {
     let (samples, mut tasks) = (&parent.inboxes.samples, JoinSet::new());
     loop {
@@ -131,7 +131,8 @@ impl Sample {
         Ok(())
     }
 
-    /// Whether the sampled change is still desired, and has not been replaced by a later one.
+    /// Whether the DNS record change whose propagation delay is being measured is still desired, and has not been
+    /// replaced by a later change.
     fn is_desired(&self, parent: &ZoneVerifier) -> bool {
         parent.inboxes.peek(&self.copy, |known| {
             known

@@ -6,8 +6,8 @@ use portolan_verify::{Expected, Servers};
 
 use super::ZoneVerifier;
 
-/// Allows the delegated name servers to answer with the records of any line: their provider may have no lines, or
-/// locate clients differently. An address that no line should have is still wrong.
+/// Allows the name servers in the zone's delegation to answer with the records of any ISP line, because their provider
+/// may not support lines, or may map clients to lines differently. An address that belongs to no line is still wrong.
 pub(super) fn accept_any_line(servers: &mut Servers) {
     let shared = servers.servers.iter_mut().filter(|it| it.is_delegated);
     for client in shared.flat_map(|server| server.clients.values_mut()) {

@@ -33,8 +33,8 @@ pub(crate) async fn watch_zones(parent: Arc<ZoneVerifier>, term: CancellationTok
         while !parent.store.member.has_feature(Feature::Verification) {
             sleep(RETRY).await;
         }
-        // Start verifying each zone for which the previous leader stored findings, so that they are updated even if the
-        // reconciler cannot read the zone.
+        // Start verifying each zone for which the previous leader stored verification results, so that those results
+        // are updated even if the reconciler cannot read the zone.
         let stored = parent.store.names(keys::FINDINGS, Stale);
         for key in stored.await.map(|(names, _)| names).unwrap_or_default() {
             if let Some(copy) = ZoneCopy::from_key(&key) {
@@ -97,7 +97,8 @@ impl ZoneWatch {
     /// the zone.
     async fn run(mut self) {
         loop {
-            // Box the step's future to keep an idle verification task small, because there can be thousands.
+            // Box the step's future so that a verification task uses little memory while it is idle, because there can
+            // be thousands of these tasks.
             match Box::pin(self.step()).await {
                 Ok(Some(next)) => drop(timeout_at(next, self.inbox.updated.notified()).await),
                 Ok(None) => return self.parent.inboxes.remove(&self.copy),
@@ -257,8 +258,8 @@ impl ZoneWatch {
         }
         let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
-        // Work out which Portolan members serve the zone from the provider's configured name servers alone. Skip the
-        // servers found through NS records, which are the same members under their public addresses.
+        // To find which Portolan members serve the zone, look only at the name servers in the provider's configuration.
+        // The servers found through NS records are the same members under their public addresses, so skip them.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);
         let members = named.map(|server| match server.endpoint {
             Endpoint::Member(id) => Some(id),

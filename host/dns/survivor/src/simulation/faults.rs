@@ -12,7 +12,7 @@ const TROUBLE: u64 = 40 * INTERVAL;
 /// How long recovery may take after the faults have ended.
 const RECOVERY: u64 = 40 * INTERVAL;
 /// A member whose provider calls are slow occasionally fails to renew its heartbeat in time, and so loses the right to
-/// serve its DNS lines. It must have them back within this time.
+/// serve its DNS lines. The simulation requires it to regain those lines within this time.
 const HELD_AGAIN: u64 = 4 * INTERVAL;
 /// The length of the simulation's final period, after the faults have ended, in which no DNS line may move to another
 /// site.

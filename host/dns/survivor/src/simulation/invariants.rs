@@ -14,7 +14,7 @@ pub(crate) struct InvariantChecker {
     failure: Option<String>,
     /// The site that had the exclusive right to serve each line at the last check.
     holder: Vec<Option<usize>>,
-    /// When any site last had the exclusive right to serve each line.
+    /// For each DNS line, the last time at which some site had the exclusive right to serve it.
     held: Vec<Option<u64>>,
     /// For each site, the time since which all of this has been true: the site is up, its service works, it reaches the
     /// DNS provider, and the group has no quorum.
@@ -158,15 +158,16 @@ impl InvariantChecker {
         line: usize,
         site: &Site,
     ) {
-        // A site must not take over from a site that it sees serving. Allow one interval, by which its health checks
-        // may lag.
+        // A site must not take over a DNS line from another site that its health checks show to be serving. Tolerate
+        // this for one interval, because the health checks may lag by that much.
         if now > self.unseen[taker][home] + INTERVAL {
             self.fail(format!("{now}: {taker} takes line {line} although it sees {home} serve"));
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();
-        // Fail if the line's usual site had written a heartbeat that was both visible and fresh when the taking site
-        // last read the zone. Fresh means under 2.5 intervals old, which is 3 intervals on the fastest allowed clock.
+        // A site has taken over a DNS line. Fail if, when that site last read the zone, the line's usual site had a
+        // heartbeat that was both visible and fresh. Fresh means less than 2.5 heartbeat intervals old, because the
+        // fastest allowed clock measures that time as 3 intervals.
         let readable = written + setup.settle < site.asked;
         let young = written + INTERVAL * 5 / 2 > site.asked;
         if stands && readable && young {

@@ -25,7 +25,7 @@ pub(crate) enum Link {
     Cut,
 }
 
-/// A site with its member.
+/// A simulated site, together with the state of the member that runs there.
 pub(crate) struct Site {
     pub(crate) machine: Option<Survivor>,
     memory: Memory,

@@ -22,7 +22,8 @@ pub(super) fn guarded(text: &str) -> String {
     }
 }
 
-/// The text without the leading apostrophe, or the `="…"`, that keeps a spreadsheet from converting it.
+/// A cell's text without the leading apostrophe or the surrounding `="…"`. Both are added to keep a spreadsheet from
+/// converting the text to a number or a date.
 pub(super) fn unguarded(text: &str) -> &str {
     let as_formula = || text.strip_prefix("=\"")?.strip_suffix('"');
     let guarded = text.strip_prefix('\'').filter(|rest| needs_guard(rest));

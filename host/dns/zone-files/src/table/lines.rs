@@ -112,8 +112,8 @@ fn known(name: &str, dialect: Dialect) -> Option<LineCode> {
     })
 }
 
-/// The DNS routing line named `narrow` within the one that has the code `wide`, such as a province within an ISP or a
-/// country within a continent.
+/// The code of a nested DNS line, such as a province within an ISP or a country within a continent. `wide` is the code
+/// of the enclosing line, and `narrow` is the name of the part.
 fn part_of(wide: &str, narrow: &str, is_alibabas: bool) -> Option<LineCode> {
     let nested = if wide == "OverSea" || wide.starts_with("continent-") {
         let continent = find(LINES, narrow).filter(|it| it.starts_with("continent-"));

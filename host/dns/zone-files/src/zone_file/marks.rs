@@ -34,7 +34,8 @@ const ADOPT: &str = "adopt true";
 pub(super) struct Marks {
     pub(super) line: Option<String>,
     pub(super) is_off: bool,
-    /// Whether the value is never answered, because it has the weight 0 beside values with higher weights.
+    /// Whether the record value is never given in DNS answers, because its weight is 0 while other values of its set
+    /// have higher weights.
     pub(super) is_idle: bool,
     pub(super) has_own_type: bool,
     pub(super) weight: Option<u32>,

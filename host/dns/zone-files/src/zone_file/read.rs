@@ -150,7 +150,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Imports the commented-out record of an export in this comment, if there is one.
+    /// Portolan's exports write records that a zone file cannot express as comments. If this comment contains such a
+    /// record, imports it.
     fn comment(&mut self, line: usize, text: &str, origin: &str) {
         let Some((marks, written)) = Marks::before_record(text) else {
             return self.remark(line, text);

@@ -80,7 +80,7 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
     Ok(all)
 }
 
-/// A routing policy of Route 53 that a record set can express.
+/// A Route 53 routing policy that can be represented in one of Portolan's record sets.
 #[derive(Debug)]
 pub(super) struct Routing<'a> {
     pub(super) weight: Option<u32>,

@@ -54,7 +54,7 @@ pub(super) fn verify(
     Ok(claims)
 }
 
-/// Checks that a person's token was issued to this client, for the attempt with this nonce.
+/// Checks that a person's OpenID Connect ID token was issued to this client, for the sign-in attempt with this nonce.
 pub(super) fn check_attempt(
     claims: &Claims,
     client_id: &str,

@@ -77,7 +77,8 @@ impl TlsDir {
         write(&self.0.join(AUTHORITIES), text.as_bytes(), 0o644)
     }
 
-    /// Reads the authority of a new group that is not in the store yet; `None` if the file is missing or damaged.
+    /// Reads the file with a new group's certificate authority, which is kept there until it is in the store. `None` if
+    /// the file is missing or damaged.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let path = self.0.join(FOUNDED);
         let Some(text) = read(&path)? else {
@@ -91,7 +92,7 @@ impl TlsDir {
         write(&self.0.join(FOUNDED), &encode(founded), 0o600)
     }
 
-    /// Removes the file with a new group's authority, once the store has that authority.
+    /// Removes the file that holds a new group's certificate authority, once that authority is in the store.
     pub(crate) fn forget_founded(&self) -> Result<(), StartError> {
         let path = self.0.join(FOUNDED);
         match std::fs::remove_file(&path) {

@@ -47,9 +47,9 @@ pub(crate) fn renew(group: &Group, state: &State) {
     }
 }
 
-/// Refuses to start a member that could reach no other member: it must call them over TLS, but has no certificate, or
-/// has an operator's certificate that they would refuse. Such a member would wait forever, because only a leader
-/// creates an authority.
+/// Refuses to start a member that must call the other members over TLS but has no certificate, or has only an
+/// operator's certificate that they would refuse. Such a member would wait forever: it could reach no one to elect a
+/// leader, and only a leader creates a certificate authority.
 pub(crate) fn check(group: &Group) -> Result<(), StartError> {
     group.tls.credentials().check()?;
     let can_call = group.tls.members().is_some() || group.tls.is_clear(&group.advertise);
@@ -163,7 +163,8 @@ impl Renewal {
                 true => own.next_step(&member.certificates().reports().await?),
                 false => None,
             },
-            // The group has no authority yet, or the stored one belongs to the group from before `portolan recover`.
+            // Create a certificate authority: the group has none yet, or the stored one belongs to the old group that
+            // `portolan recover` replaced.
             _ => self.found(member, cluster),
         };
         if let Some(next) = next {
@@ -210,8 +211,9 @@ impl Renewal {
 }
 
 /// If the group is new, stores its initial feature level (which data formats it may write). Call this before storing
-/// the first certificate authority. The group is new if this member has the certificate authority file written at its
-/// creation (the first release wrote none) and the revision is below `AHEAD` (a restored group starts above that).
+/// the first certificate authority. The group counts as new if two conditions hold. This member has the certificate
+/// authority file that is written when a group is founded (the first release did not write it). And the store's
+/// revision is below `AHEAD`, above which a group restored from a backup starts.
 async fn note_founding(member: &Member) -> Result<(), DocumentError> {
     let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
         && member.state(Consistency::Stale).await?.revision().0 < AHEAD;

@@ -1,8 +1,9 @@
 //! Reads another member's system clock from the `Date` of an HTTPS answer.
 //!
-//! A member that starts with a very wrong clock refuses the certificates of the others, and they refuse the one that it
-//! has just issued. This request works even if neither certificate is currently valid. Its result is only one vote
-//! towards a majority of clocks.
+//! A member that starts with a very wrong clock refuses the other members' certificates, and they refuse the
+//! certificate that it has just issued for itself. The request for the time therefore ignores the validity periods of
+//! both certificates. One member's answer is not trusted alone: it counts as one vote, and a majority of clocks
+//! decides.
 
 use std::sync::Arc;
 

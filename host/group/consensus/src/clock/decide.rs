@@ -58,8 +58,8 @@ pub(super) struct Timekeeper {
 }
 
 impl Timekeeper {
-    /// Decides by how many milliseconds this member shifts the time that it currently uses, based on a comparison of
-    /// its clock with the voters' clocks.
+    /// Compares this member's clock with the clocks of the Raft voters, and returns the correction, in milliseconds, to
+    /// add to the time that this member currently uses.
     pub(super) fn decide(&mut self, clocks: &Comparison, uptime: Duration) -> i64 {
         let mut confirmed = clocks.others.iter().filter_map(|it| it.confirmed_ms);
         let (majority, step) = (clocks.majority_ms(), self.step.take());
@@ -91,9 +91,9 @@ mod tests {
 
     const DAY: i64 = 86_400_000;
 
-    /// Returns the correction in milliseconds that a member applies to its time, first immediately and then after a
-    /// minute. `others` has two times for each other voter: its system clock, and the time that it has agreed on with a
-    /// majority, if any.
+    /// Returns the correction in milliseconds that a member applies to its clock, first immediately and then after a
+    /// minute. `others` has a pair of times for each other voter: that voter's system clock, and its time as confirmed
+    /// by a majority, if it has one.
     fn shifts(
         is_confirmed: bool,
         voters: usize,

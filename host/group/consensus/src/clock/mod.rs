@@ -16,8 +16,8 @@ use self::decide::{Comparison, Reading, Timekeeper, agree};
 use crate::certificates::clocks::span;
 use crate::member::{Member, WeakMember};
 
-/// The topic on which members ask for one another's time. The answer has the member's group time, how far its system
-/// clock is ahead of that, and whether the time is confirmed.
+/// The message topic on which members ask for one another's time. The answer has the member's group time (the time that
+/// the members agree on), how far its system clock is ahead of that, and whether that time has been confirmed.
 const TOPIC: &str = "clock";
 const INTERVAL: Duration = Duration::from_secs(3);
 /// The timeout for reading another member's clock. The error of a reading is at most half of this.

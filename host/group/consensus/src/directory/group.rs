@@ -88,7 +88,8 @@ impl Group {
         self.removed.lock().by_log = by;
     }
 
-    /// The addresses of the group that removed this member; none if it is not known to be removed.
+    /// The member addresses of the Raft group from which this member was removed. `None` if this member knows of no
+    /// such removal.
     pub(crate) fn removed_from(&self) -> Option<Vec<String>> {
         let removed = self.removed.lock();
         removed.by_log.as_ref().or(removed.by_peer.as_ref()).cloned()
@@ -134,7 +135,8 @@ impl Group {
         self.pending_move.lock().clone()
     }
 
-    /// The address of a member: the one that the operator gave for a move, or else the one in the membership.
+    /// The address of a member: the new address that the operator gave when the member moved, or else the one in the
+    /// Raft membership.
     pub(crate) fn address_of(&self, id: MemberId, node: &MemberNode) -> String {
         let state = self.state.read();
         state.0.moved.get(&id).unwrap_or(&node.addr).clone()

@@ -20,7 +20,7 @@ pub struct Documents {
 }
 
 impl Documents {
-    /// The documents that `member` holds in `space`.
+    /// Creates a handle for reading and writing the documents in `space` of the store, through `member`.
     pub fn new(member: Member, space: Space) -> Self {
         Self { member, space }
     }

@@ -16,8 +16,8 @@ const RETRIES: u32 = 32;
 /// A change that loses a race against another write is retried for at least this long. Where writes are fast, that
 /// allows many more attempts than `RETRIES`, so more clients can change one key at once.
 const CONTENDS_FOR: Duration = Duration::from_secs(5);
-/// The pause between attempts after the first `RETRIES`. Without it, an attempt that fails without waiting for the
-/// store would block its thread.
+/// The pause before a conflicting write is tried again, once the first `RETRIES` attempts are used up. Without the
+/// pause, attempts that fail without awaiting the store would spin and block their thread.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// An error that may mean that another change was committed first.
@@ -31,8 +31,8 @@ impl LostRace for DocumentError {
     }
 }
 
-/// Counts the races that one change has lost, and decides when it gives up. Most changes use this through
-/// [`until_settled`].
+/// Counts how often one change to the store has failed because of a concurrent write, and decides when to stop
+/// retrying. Most changes use this through [`until_settled`].
 #[derive(Default)]
 pub struct Contention {
     lost: u32,

@@ -1,8 +1,8 @@
 //! An early election after the leader's process has ended.
 //!
-//! Followers of a silent leader wait for its lease to expire, and then for an election timeout. If the leader's
-//! connection was closed, they wait only for the lease. A pre-vote comes first, which fails as long as a majority hears
-//! the leader.
+//! When a leader stops responding, its followers normally wait for its lease to expire, and then for an election
+//! timeout. If the leader's connection was closed, they wait only for the lease. The election starts with a pre-vote,
+//! which fails as long as a majority still hears from the leader.
 
 use std::time::Duration;
 

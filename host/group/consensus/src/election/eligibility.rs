@@ -20,8 +20,8 @@ pub(crate) fn may_vote(core: &Core) -> bool {
 /// Fails with `Error::Removed` if `caller` is not in the membership and the group has a leader without it.
 pub(crate) fn check_member(core: &Core, caller: MemberId) -> Result<(), Error> {
     let membership = core.effective_membership();
-    // Refuse a caller that is missing from the membership only if this member leads or hears the leader: a member that
-    // lags does not know which members were added later.
+    // Refuse a caller that is missing from the membership only if this member is the leader or has recently heard from
+    // the leader. A member that lags behind may not know of members that were added later.
     let goes_on = core.leadership.borrow().is_self || core.hears_leader(SILENCE);
     if membership.get_node(&caller).is_some() || !goes_on {
         return Ok(());

@@ -130,8 +130,9 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
     if known.as_ref().is_some_and(|it| it.is_forgotten_by(group)) {
         return Ok(false);
     }
-    // List this start in `member.json` before writing it to the store. That write may commit even if it reports an
-    // error, and a start that only the store knows would make this directory look like an old copy.
+    // Record this start of the member in `member.json` before recording it in the store. The store write may commit
+    // even if it reports an error. If the store then knew of a start that the file lacked, this data directory would
+    // look like an outdated copy.
     let listed = group.update(|file| {
         let is_known = |it: &Boot| known.as_ref().is_some_and(|known| known.boot == *it);
         let outdated = file.reported.iter().position(is_known).unwrap_or(0);

@@ -21,7 +21,8 @@ pub(crate) struct Divergence {
     pub compared: bool,
 }
 
-/// One side of a divergence: a member, its data directory and its last applied entry.
+/// One side of a conflict in which members have committed different Raft entries: a member, its data directory and its
+/// last applied entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Branch {
     pub id: MemberId,
@@ -33,8 +34,8 @@ pub(crate) struct Branch {
 }
 
 impl Divergence {
-    /// A sort key for conflicting reports of diverged histories. All members adopt the greatest report, which keeps the
-    /// most entries.
+    /// A sort key for choosing between conflicting reports that the members' Raft logs have diverged. All members adopt
+    /// the report with the greatest key, which is the one that preserves the most log entries.
     fn rank(&self) -> impl Ord {
         let Self { keep, other, .. } = self;
         (self.compared, keep.entry, keep.id, self.other_entry, *other)
@@ -62,8 +63,9 @@ impl Group {
         self.history.divergence.read().clone()
     }
 
-    /// Permanently stops this member from serving, because members have committed different Raft entries. Of several
-    /// reports of that, the one with the greatest `rank` is kept, so that all members settle on the same report.
+    /// Permanently stops this member from serving, because members have committed different Raft entries. If this
+    /// divergence is reported several times, the report with the greatest `rank` is kept, so that all members end up
+    /// with the same one.
     pub(super) fn halt(&self, found: Divergence) {
         {
             let mut known = self.history.divergence.write();
@@ -75,7 +77,8 @@ impl Group {
         }
         self.history.eligibility_changed.notify_one();
         if let Err(error) = self.update(|file| file.divergence = self.divergence()) {
-            // A warning is enough: after a restart, the member detects the divergence again, or hears of it.
+            // Only warn if the divergence of the members' Raft histories cannot be saved to disk: after a restart, this
+            // member detects it again or learns of it from another member.
             tracing::warn!(%error, "cannot record that the group has two histories");
         }
     }

@@ -1,8 +1,9 @@
 //! Schedules the exchange of history summaries between members.
 //!
-//! A starting member asks all others repeatedly until the group has recorded this start. Then it asks each member until
-//! that member has answered once more, so any two members compare their histories after either has started. A report of
-//! diverged histories is spread to all members in the same way.
+//! A starting member repeatedly asks all other members for their summaries, until the Raft group has recorded its
+//! start. After that, it keeps asking each member until it has one more answer from it. So any two members compare
+//! their histories after either of them has started. A report of diverged histories is spread to all members in the
+//! same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,10 +45,12 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Compares histories with the running members, before this member takes part in the group.
+/// Checks that this member's data directory is not an outdated copy, by comparing its history with what the running
+/// members know. Runs before this member takes part in the group.
 ///
 /// # Errors
-/// [`StartError::OldCopy`] if another member knows a boot or an acknowledged entry that this directory lacks.
+/// [`StartError::OldCopy`] if another member knows of a daemon start or an acknowledged log entry that this data
+/// directory has no record of.
 pub(crate) async fn check(
     checker: &HistoryChecker,
     log: &LogStore,

@@ -26,7 +26,8 @@ impl HistoryChecker {
         }))
     }
 
-    /// Fails if the leader's log contradicts what this member has applied. The Raft core would replace those entries.
+    /// Fails if the log entries from the leader contradict entries that this member has already applied. Without this
+    /// check, the Raft core would overwrite the applied entries.
     pub(crate) fn check_entries(
         &self,
         core: &Core,
@@ -71,8 +72,8 @@ impl HistoryChecker {
 
     fn contradicted_by(&self, vote: &Vote, applied: LogId, committed: Option<LogId>) {
         // Do not report diverged histories if the conflicting entries come from a deposed leader: they may never have
-        // been committed, and Raft rejects them anyway. The stored vote is read after `applied`, so it is recent enough
-        // to recognize such a leader.
+        // been committed, and Raft rejects them anyway. This member's stored Raft vote is read later than the log id
+        // `applied` was, so the vote is recent enough to show whether that leader was deposed.
         let leader = vote.leader_id();
         let is_replaced = self.log.vote().is_some_and(|it| it.leader_id() > leader);
         if is_replaced || leader < applied.committed_leader_id() {

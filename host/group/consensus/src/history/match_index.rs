@@ -20,12 +20,12 @@ const TOPIC: &str = "confirmed";
 /// At startup, a member asks the others whether its data directory is outdated. This is the timeout for their answers,
 /// in heartbeat intervals, so that it grows with the distance between members.
 const TIMEOUT_HEARTBEATS: u32 = 5;
-/// How often a member fetches the leader's Raft match indexes, which are used to detect outdated data directories even
-/// after the leader is gone.
+/// How often a member fetches from the leader how far each member's Raft log reaches (the match indexes). This lets it
+/// recognise a member with an outdated data directory even after the leader is gone.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// If a log's last record was only partly written, the log may lack this many acknowledged entries without being
-/// rejected as an old copy. That happens when a disk lies about an fsync. Until the leader resends the entries,
-/// [`crate::history`] keeps the member from voting for a candidate that lacks them.
+/// How many acknowledged entries a Raft log may lack if its last record was only partly written, which happens when a
+/// disk lies about an fsync. A log that lacks more is rejected as an old copy. Until the leader resends the missing
+/// entries, [`crate::history`] keeps the member from voting for a candidate that lacks them.
 const TORN: u64 = 16;
 
 /// For each member, the last committed entry that it is known to have on its disk. Entries that are not
@@ -60,7 +60,8 @@ impl MatchIndexes {
     }
 }
 
-/// Registers the handler that sends this member's match indexes to members that ask for them.
+/// Registers the handler that answers other members' requests for the Raft match indexes that this member knows: how
+/// far each member's log is known to match the leader's.
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, _| {
         // postcard cannot fail on numbers.
@@ -68,8 +69,8 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Keeps copying the leader's match indexes until the member stops. Pauses while all members are known to have every
-/// entry.
+/// Until this member stops, keeps copying the leader's match indexes: the highest log index that each member is known
+/// to hold. Pauses while all members are known to have every entry.
 pub(crate) async fn follow(member: WeakMember) {
     let mut known_up_to = None;
     while let Some(member) = member.running() {
@@ -99,7 +100,8 @@ async fn ask_leader(member: &Member, leader: MemberId) -> Option<Indexes> {
     postcard::from_bytes(&answer).ok()
 }
 
-/// How long a member waits for another member's answer in a history check.
+/// How long a member waits for an answer when it asks another member whether its own data directory is an outdated
+/// copy.
 pub(crate) fn rpc_timeout(raft: &RaftOptions) -> Duration {
     let (heartbeat_ms, _) = raft.timing();
     TIMEOUT_HEARTBEATS * Duration::from_millis(heartbeat_ms)
@@ -112,7 +114,7 @@ pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -
     confirmed.is_some_and(|confirmed| confirmed > last + forgiven)
 }
 
-/// Asks the member behind `link` for the index of the last committed entry that this member is known to have
+/// Asks the other member, behind `link`, for the index of the last committed entry that it knows the local member has
 /// acknowledged to a Raft leader.
 pub(crate) async fn ask(group: &Group, link: &Link, rpc_timeout: Duration) -> Option<u64> {
     let question = RpcRequest::new(TOPIC, Vec::new());

@@ -41,7 +41,7 @@ pub(crate) struct History {
     /// Whether this member's log lacks an entry that is known to be committed. It applies only during startup, until
     /// the member has written its start record to the store.
     behind: AtomicBool,
-    /// Whether the group has recorded this start of the member.
+    /// Whether the record of this member's current start has been written to the group's store.
     recorded: AtomicBool,
     divergence: RwLock<Option<Divergence>>,
     /// Notified when [`History::may_campaign`] may have changed.
@@ -55,7 +55,7 @@ impl History {
         Self { divergence: RwLock::new(divergence), ..Self::default() }
     }
 
-    /// Whether this member may campaign.
+    /// Whether this member may stand for election as Raft leader.
     pub(crate) fn may_campaign(&self) -> bool {
         !self.behind.load(Ordering::Acquire) && self.divergence.read().is_none()
     }
@@ -70,8 +70,8 @@ impl History {
         })
     }
 
-    /// Notes that the record of this daemon's current start is committed in the store. From then on, a lagging log does
-    /// not keep this member from standing for election.
+    /// Notes that the store has committed the record of this daemon's current start. From then on, this member may
+    /// stand for election even if its Raft log lags.
     pub(crate) fn mark_recorded(&self) {
         self.recorded.store(true, Ordering::Release);
     }

@@ -41,7 +41,7 @@ pub(super) struct StateSummary {
 }
 
 impl HistorySummary {
-    /// The latest start of the member `id`, according to this summary.
+    /// The record of the last time that the daemon of the member `id` started, according to this summary.
     pub(super) fn boot_of(&self, id: MemberId) -> Option<&BootRecord> {
         self.state.boots.get(&id)
     }
@@ -85,7 +85,7 @@ impl HistoryChecker {
         }
     }
 
-    /// The last entry that this member has.
+    /// The last Raft log entry that this member has, in its log or already applied.
     pub(super) fn last(&self) -> Option<LogId> {
         self.log.last().max(self.store.last_applied())
     }
@@ -105,8 +105,8 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // Find the last time that any member's daemon started. Include this daemon's own start if a leader was elected
-        // since then, because the store may not have recorded it yet.
+        // Find the most recent start of any member's daemon. The store may not have recorded this daemon's own start
+        // yet, so include that start too if a leader has been elected since.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);
@@ -162,8 +162,9 @@ impl HistoryChecker {
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {
-                // Compare `other` with the local log only if that log contains the last applied entry. Otherwise a
-                // snapshot is being installed, and the log may still hold entries that were never committed.
+                // Compare the log id `other` with the local log only if the local log contains this member's last
+                // applied entry. If it does not, a snapshot is being installed, and the log may still hold entries that
+                // were never committed.
                 let id_at = |index| self.log.entry(index).map(|entry| entry.log_id);
                 id_at(applied.index) == Some(applied)
                     && id_at(other.index).is_some_and(|ours| ours != other)

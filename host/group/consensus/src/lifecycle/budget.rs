@@ -113,7 +113,7 @@ impl DiskBudget {
         }
         let (room, live) = (self.measure()?, self.live.load(Ordering::Relaxed));
         let afterwards = (space_for(live) + bytes).saturating_sub(room.free + room.used + replaced);
-        // While the requested file of `bytes` is being written, the disk must also have room to rewrite the checkpoint
+        // While the new file of `bytes` bytes is being written, the disk must also have room to rewrite the checkpoint
         // (the store's on-disk copy of its state).
         let meanwhile = (bytes + live + 2 * reserve::BYTES).saturating_sub(room.free);
         Ok(afterwards.max(meanwhile))

@@ -26,7 +26,8 @@ const UNMEASURED: u64 = 512 << 10;
 /// To predict how long queued writes take to send, a link's throughput must have been measured on at least
 /// 1/`SAMPLE_SHARE` as many bytes. A smaller sample would overestimate it, because short bursts are faster.
 const SAMPLE_SHARE: u64 = 16;
-/// The most bytes (`PADDING_BYTES`) and the longest time (`MEASURED_WITHIN`) that are spent on measuring a link.
+/// The most bytes (`PADDING_BYTES`) and the longest time (`MEASURED_WITHIN`) that are spent on measuring the bandwidth
+/// of the connection to another member.
 const PADDING_BYTES: usize = 2 << 20;
 const MEASURED_WITHIN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(5);
@@ -82,8 +83,8 @@ impl Route {
             () = known => {}
         }
         match (self.capacity(1), waiting()) {
-            // Accept the write if the throughput of the links to a majority is unknown. Links to members that are down
-            // or run an older release cannot be measured.
+            // Accept the write if the leader does not know how fast it can send data to a majority of the members. That
+            // speed cannot be measured for members that are down or run an older release.
             (0, _) => Ok(()),
             (capacity, waiting) if capacity >= bytes + waiting => Ok(()),
             (capacity, waiting) => Err(Error::LinkTooSlow {
@@ -96,8 +97,8 @@ impl Route {
     }
 }
 
-/// The largest value that a majority of the members in each of the `sets` reaches or exceeds, as measured by
-/// `amount_of`.
+/// The largest amount that a majority of the members has at least, where `amount_of` gives each member's amount. There
+/// must be such a majority in each of the `sets` of members.
 fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
     let of_set = |set: &BTreeSet<MemberId>| {
         let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();

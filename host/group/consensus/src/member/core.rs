@@ -94,7 +94,8 @@ impl Core {
 
     /// The address and the data directory's identity of a member of the group.
     pub(crate) fn node_of(&self, id: MemberId) -> Option<MemberNode> {
-        // Use the effective membership: on a member that lags, it may be newer than the applied one.
+        // Use the latest membership in the Raft log, committed or not: on a member that lags, it may be newer than the
+        // applied membership.
         self.raft.metrics().borrow_watched().membership_config.get_node(&id).cloned()
     }
 

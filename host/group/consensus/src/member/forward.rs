@@ -141,7 +141,8 @@ impl Member {
             Ok(reply) => Ok(reply),
             Err(LinkError::Remote(error)) => Err(error),
             Err(LinkError::NotSent { .. }) => Err(not_leader),
-            // A read can be retried; anything else may have been carried out.
+            // The forwarded request may have reached the leader. A read can safely be retried, but any other request
+            // may already have been carried out.
             Err(_) if matches!(request, Forward::ReadIndex) => Err(not_leader),
             Err(_) => Err(Error::UnknownOutcome {
                 what: request.name(),

@@ -1,7 +1,7 @@
 //! A hook that intercepts all transactions of one `Member` handle.
 //!
-//! A request may write through any domain crate. With this hook, the API adds the guards of the client's token to those
-//! writes, and records them in the audit log.
+//! An API request may write to the store through any subsystem's crate. With this hook, the API makes each such write
+//! conditional on the client's token still being valid, and records the write in the audit log.
 
 use std::sync::Arc;
 

@@ -40,8 +40,9 @@ impl Member {
             Forward::HandOver(to) => {
                 transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
             }
-            // Use a `Member` handle without the write hook of the client's request: a membership change continues after
-            // its client has left, and must behave the same whichever member was asked.
+            // Use a `Member` handle that does not run the client request's hook on each write. A membership change
+            // continues after the client has disconnected, and must behave the same whichever member received the
+            // request.
             change => self.direct().membership().change_as_leader(change).await,
         }
     }
@@ -71,8 +72,8 @@ impl Member {
         }
     }
 
-    /// Waits for a commit for `timeout`, and longer while a majority answers and large entries are still being sent to
-    /// a voter. The error is the time waited.
+    /// Waits up to `timeout` for `commit`. Keeps waiting beyond that while a majority of voters answers and large log
+    /// entries are still being sent to a voter. On a timeout, the error holds the time waited.
     pub(crate) async fn while_replicating<T>(
         &self,
         timeout: Duration,

@@ -23,8 +23,8 @@ pub(super) struct Linger {
     /// waits briefly to include them. `None` if the next batch does not wait.
     last: Option<LastRound>,
     backoff: u32,
-    /// How many more batches of writes are replicated at once, without the short delay that collects further writes,
-    /// because that delay did not help recently.
+    /// How many more batches of writes are replicated immediately. They skip the short wait that collects further
+    /// writes into a batch, because that wait has not helped recently.
     skips: u32,
 }
 
@@ -37,8 +37,9 @@ struct LastRound {
 }
 
 impl LastRound {
-    /// Whether delaying the next batch of writes helped to fill it. It did if at least half of this round's clients
-    /// sent another write, within twice this round's duration. `taken` is the number of writes in the next batch.
+    /// Whether delaying the next batch of writes helped to fill it. It did if at least half of the clients answered in
+    /// this replication round sent another write, within twice the round's duration. `taken` is the number of writes in
+    /// the next batch.
     fn was_worth_waiting_for(&self, taken: usize) -> bool {
         taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
     }
@@ -83,8 +84,9 @@ mod tests {
 
     use super::*;
 
-    /// Simulates replicating a batch with one write from each of `answered` clients, of which `back` then send another
-    /// write. Returns the size of that second batch, and whether it was delayed to collect them.
+    /// Simulates replicating a batch with one write from each of `answered` clients. Then `back` of those clients send
+    /// another write, which forms a second batch. Returns the size of the second batch, and whether it was delayed to
+    /// collect those writes.
     async fn round(
         linger: &mut Linger,
         took: Duration,

@@ -381,7 +381,7 @@ impl Member {
         self.core().group.cluster().map(|id| id.to_string())
     }
 
-    /// Waits until this member has applied everything that is acknowledged.
+    /// Waits until this member has applied all writes that the group has acknowledged so far.
     pub(crate) async fn catch_up(&self, consistency: Consistency) -> Result<(), Error> {
         if consistency == Consistency::Stale || matches!(self.1, Destination::Draft(_)) {
             return Ok(());

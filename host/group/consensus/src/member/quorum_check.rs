@@ -66,7 +66,8 @@ impl Claim {
     }
 
     /// Whether this snapshot of the leader's vote, commit index and membership is still up to date. It is enough to
-    /// compare the vote and the last log entry, because the other two cannot change without a new entry.
+    /// compare the vote and the last log entry, because the commit index and the membership cannot change without a new
+    /// entry.
     fn is_current(&self, log: &LogStore) -> bool {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }

@@ -11,8 +11,8 @@ use crate::member::Member;
 
 /// The daemon's own data may exceed the store's size limit by that limit divided by this number.
 const RESERVE_PART: u64 = 8;
-/// The minimum extra space, in bytes, that the daemon's internal data gets on top of the store's size limit. It is
-/// larger than the audit log's default size, because any client can fill that log.
+/// The minimum extra space, in bytes, that the daemon's internal data gets on top of the store's size limit. It exceeds
+/// the audit log's default size, so that room remains even when clients fill that log, which any client can do.
 const MIN_RESERVE: u64 = 256 << 20;
 /// The store counts as nearly full once it has used this percentage of its size limit.
 const NEARLY_FULL_PERCENT: u128 = 80;
@@ -24,7 +24,7 @@ pub struct Quota {
     pub users: u64,
     /// The size in bytes of the daemon's internal keys and values in the store.
     pub daemon: u64,
-    /// The configured `limits.max_live_bytes`.
+    /// The store's size limit in bytes, as configured in `limits.max_live_bytes`.
     pub limit: u64,
 }
 
@@ -45,7 +45,7 @@ impl Quota {
         u128::from(self.used()) * 100 >= u128::from(self.limit) * NEARLY_FULL_PERCENT
     }
 
-    /// Whether the users' data must not grow.
+    /// Whether the store has reached its size limit, so that the users' data must not grow any further.
     pub fn is_full(self) -> bool {
         self.used() >= self.limit
     }

@@ -59,7 +59,8 @@ impl Worker {
         Workers::default().start(name.to_owned())
     }
 
-    /// Starts a worker for a part of this worker's job. Each of the two reports its status separately.
+    /// Starts a child worker for one part of this worker's job. The child reports its status separately from this
+    /// worker.
     pub fn part(&self, name: impl Display) -> Self {
         let name = format!("{}/{name}", self.view.lock().name);
         self.all.start(name)

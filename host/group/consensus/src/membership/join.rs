@@ -80,7 +80,8 @@ pub(crate) async fn ask_to_join(
     Err(StartError::Options("--join needs at least one address".into()))
 }
 
-/// Asks the leader to make this member a voter, until it is one; or a learner, if it was invited as one.
+/// Keeps asking the leader to make this member a voter until that has happened. A member that was invited as a learner
+/// asks to become a learner instead.
 pub(crate) async fn take_role(member: WeakMember) {
     for attempt in 0u32.. {
         let Some(member) = member.upgrade() else {
@@ -144,9 +145,9 @@ async fn ask_for_role(member: &Member, group: &Group, request: Forward) -> Resul
     Err(reason)
 }
 
-/// Fetches the state from any member that has applied everything up to `purged`. This is for a member whose
-/// checkpoint is lost and whose log does not reach back to the beginning. Applied entries are committed, so
-/// this undoes nothing that the member has promised.
+/// Fetches a copy of the store from any member that has applied the Raft log up to `purged`. This is for a member that
+/// has lost its checkpoint and whose log no longer has the first entries. The copy contains only committed entries, so
+/// installing it does not take back anything that this member has acknowledged in Raft.
 pub(crate) async fn pull_state(group: &Group, purged: LogId) -> Result<Image, String> {
     let mut reason = String::from("no other member is known");
     for (id, addr) in &group.peers() {

@@ -357,7 +357,8 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// Gives the group's id and key to the standby at `addr`, before it is added.
+    /// Sends the group's id and cluster key to the standby (a daemon that waits to join) at `addr`, before that daemon
+    /// is added as a member.
     async fn welcome(self, id: MemberId, addr: &str) -> Result<(), Error> {
         let cannot = |reason: Message| Error::cannot_add(id, addr, reason);
         let (Some(cluster), Some(key)) = (self.core.group.cluster(), self.core.group.key()) else {

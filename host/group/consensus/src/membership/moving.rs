@@ -6,10 +6,11 @@
 //!   afterwards. Until then the others reach it at the old one ([`crate::peers`]).
 //! - The member starts at the new address and tells the group itself ([`announce`]).
 //!
-//! A member that starts at a new address could be a copy whose original still runs, and the two would vote twice. So a
-//! member that has moved takes no part in elections until the group knows its address, and the leader changes the
-//! address only with a majority that does not need this member. The original then lacks an entry that this majority
-//! has: it cannot be elected, and its vote cannot elect any other member that lacks that entry.
+//! A member that starts at a new address could be a copy whose original still runs, and the two together would cast
+//! that member's vote twice. So a member that has moved takes no part in elections until the group knows its address,
+//! and the leader commits the address change only with a majority that does not include this member. The original then
+//! lacks that log entry, which the majority has. So it cannot be elected, and its vote cannot elect any other member
+//! that lacks the entry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,8 +109,9 @@ impl MembershipManager<'_> {
             return Err(Error::StillThere { id, addr: node.addr.clone() });
         }
         let is_vouched_for = self.core.group.address_of(id, node) == addr;
-        // A move normally needs a majority without the moved member. That is unnecessary if the moved member is this
-        // leader: the others have already elected it at its new address.
+        // Changing a member's address normally requires that the other running voters form a majority. That is
+        // unnecessary if the member is this leader itself, because the others have already elected it at its new
+        // address.
         let leads = id == self.core.id();
         if is_vouched_for || leads || progress::has_majority_without(self.core, id).await {
             return Ok(());

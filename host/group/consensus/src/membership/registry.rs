@@ -42,7 +42,7 @@ impl Document for Registration {}
 /// The registrations of all member ids that were ever assigned.
 type Registrations = Vec<(MemberId, Stored<Registration>)>;
 
-/// Gives ids to data directories, and knows which members were removed.
+/// Assigns a member id to each data directory, and records which members were removed from the group.
 #[derive(Clone, Copy)]
 pub(crate) struct Registry<'a> {
     pub member: &'a Member,
@@ -92,8 +92,9 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Marks all current members as admitted, and registers those that are not registered yet: a founder, and members
-    /// from before there was a registry. Must run before the members in `leaving` are removed.
+    /// Marks all current members as admitted in the registry of member ids, and adds those that are missing from it:
+    /// the member that created the group, and members that joined under a release without the registry. Must run before
+    /// the members in `leaving` are removed.
     pub(crate) async fn register_members(
         self,
         membership: &Membership,

@@ -21,7 +21,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Departure {
     addr: String,
-    /// The last committed entry that the member had acknowledged.
+    /// The index of the last committed Raft log entry that the departed member had acknowledged.
     confirmed: u64,
 }
 

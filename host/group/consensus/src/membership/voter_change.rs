@@ -1,8 +1,8 @@
 //! A change of the voters, from its decision to its end.
 //!
-//! A change of the voters takes several log entries, and a handover if the leader is left out. The leader owns the
-//! change, not the request: any part of the goal that the membership does not express is stored first, and every leader
-//! completes a change that it finds.
+//! A change of the voters takes several log entries, and a leadership transfer if the leader is to stop being a voter.
+//! The change does not depend on the request that began it. Any part of the goal that the Raft membership cannot
+//! express is stored first, and every leader completes an unfinished change that it finds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,8 +29,9 @@ const RETRY: Duration = Duration::from_millis(100);
 /// How many times a step of a change of the voters is tried while Raft refuses it, because the leader's lease has
 /// lapsed or the previous step is not committed.
 const ATTEMPTS: u32 = 100;
-/// How long a new leader waits before it resumes an unfinished membership change unasked. The wait lets the previous
-/// leader forward the change and receive the result while it is still a member.
+/// How long a new leader waits before it resumes an unfinished membership change on its own. During the wait, the
+/// previous leader can forward the change to the new leader and get the result before it is itself removed from the
+/// group.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The goal of a change of the voters: who votes afterwards, and who leaves the group.
@@ -96,16 +97,16 @@ pub(crate) struct VoterChange<'a> {
     /// The wanted voters, and the members that are to leave. Initially these are those of an unfinished change or, if
     /// there is none, the present voters.
     pub goal: Goal,
-    /// The revision at which the wanted voters were written to the store; zero if they are not stored.
+    /// The revision at which the target set of voters was written to the store; zero if no target is stored.
     stored: Revision,
 }
 
 impl<'a> VoterChange<'a> {
     /// Takes the lock for membership changes, and reads the wanted voters of any unfinished change.
     pub(crate) async fn begin(member: &'a Member) -> Result<Self, Error> {
-        // First apply all committed entries, because a new leader may not have applied the stored target of the change
-        // yet. That fails without a majority; ignore the error, because the later check of the voters fails too and
-        // names the missing member.
+        // First apply all committed entries, because a new leader may not yet have applied the entry that stores the
+        // wanted voters of an unfinished change. This step fails without a majority. Ignore that error, because the
+        // later check of the voters fails too, and names the missing member.
         let _ = member.catch_up(Consistency::Linearizable).await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;
@@ -133,9 +134,9 @@ impl<'a> VoterChange<'a> {
         }
         if goal.next_step(&self.membership, member.id()).is_some() {
             progress::wait_until_fit(member.core(), &self.membership, &goal.voters).await?;
-            // A later leader must be able to finish this change. Raft's joint membership normally tells it enough.
-            // Store the target separately only if more steps are needed: members leave the group, or this leader stops
-            // being a voter.
+            // If this leader fails, its successor must be able to finish this change of voters. Raft's joint membership
+            // normally has all the information for that. Store the intended result separately only if further steps
+            // follow: some members leave the group, or this leader stops being a voter.
             let takes_more = !goal.leaving.is_empty() || !goal.voters.contains(&member.id());
             if takes_more {
                 let (registry, leaving) = (member.registry(), &goal.leaving);
@@ -217,8 +218,8 @@ impl<'a> VoterChange<'a> {
         Ok(())
     }
 
-    /// Completes an unfinished change of the voters that no request is driving. If its voters are down or lag, the
-    /// change is cancelled at its current step.
+    /// Completes an unfinished change of the Raft voters that no client request is carrying out any more. If the
+    /// intended voters are down or lag behind, the change is cancelled at its current step.
     async fn complete(member: &'a Member) -> Result<(), Error> {
         let mut change = Self::begin(member).await?;
         if change.goal.next_step(&change.membership, member.id()).is_some() {

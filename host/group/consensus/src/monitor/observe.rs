@@ -102,7 +102,8 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         file.alone &= peers.is_empty();
         file.admitted |= is_member;
         file.peers = peers;
-        // Forget each address given by the operator once the committed membership has it.
+        // Forget a member's new address that the operator has entered by hand once the committed Raft membership
+        // contains that address.
         let is_elsewhere = |id: &MemberId, addr: &String| {
             let node = committed.get_node(id);
             node.is_some_and(|node| node.addr != *addr)

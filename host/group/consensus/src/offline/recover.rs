@@ -114,7 +114,7 @@ impl Recovery {
         Ok(group)
     }
 
-    /// The index of the oldest entry still in the log that the last leader wrote.
+    /// The index of the first entry from the last leader's term that is still in the Raft log.
     fn last_term_begins(&self) -> u64 {
         let leader = self.last.committed_leader_id();
         let is_of_leader = |index| {

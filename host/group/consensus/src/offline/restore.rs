@@ -38,7 +38,7 @@ impl Restoration {
         space != Space::System || !OF_MEMBERS.iter().any(|prefix| key.starts_with(prefix))
     }
 
-    /// Adds a row of the old group's store, if the new one [keeps](Self::keeps) it.
+    /// Adds a row from the old group's store to the restored store, if a restore [keeps](Self::keeps) such rows.
     pub fn add(&mut self, space: Space, key: Key, record: Record) {
         if Self::keeps(space, &key) {
             self.state.set(space, key, Some(record));
@@ -81,7 +81,8 @@ impl Restoration {
     /// releases from running the group, because they would ignore the changes made during the restore.
     ///
     /// # Errors
-    /// [`StartError::TooOld`] if the `backup` has a later level, whose fields a change would drop.
+    /// [`StartError::TooOld`] if the `backup` has a later feature level. This release would drop that level's new
+    /// fields when it changes a document.
     pub fn raise_level(&mut self, backup: &Path) -> Result<(), StartError> {
         let versions = Versions::default();
         FeatureLevel::of(&self.state).map_or(Ok(()), |level| level.check(&versions, backup))?;

@@ -164,7 +164,8 @@ impl Connection {
             if let Ok(reply) = timeout_at(deadline, &mut answer).await {
                 return reply.map_err(|_| self.broken());
             }
-            // If the request has only just finished its transfer, restart the timeout for its reply.
+            // A large request can take long to send. If sending it has only just finished, restart the timeout so that
+            // the reply gets the full time.
             let is_carried = self.wire.carries(id);
             let goes_on = match is_carried {
                 true => self.wire.is_transferring(),

@@ -128,8 +128,9 @@ impl Link {
         self.refusal.lock().clone()
     }
 
-    /// Says how the member's security settings are stricter than this member's, if they are. The two work together, but
-    /// clients without a token can avoid the stricter settings by asking this member.
+    /// If the member at the other end of this link has stricter security settings than the local member, describes the
+    /// difference. The two can still work together, but clients without a token can bypass the stricter settings by
+    /// sending their requests to the local member.
     pub(crate) fn stricter_settings(&self) -> Option<Message> {
         self.refuses_plaintext.load(Ordering::Relaxed).then(|| {
             message!(

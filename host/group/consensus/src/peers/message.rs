@@ -135,7 +135,8 @@ pub(crate) struct InstallSnapshot {
     pub meta: SnapshotMeta,
 }
 
-/// Asks any member for its state, chunk by chunk, to rebuild a lost checkpoint.
+/// A request to another member for a snapshot of the store, chunk by chunk, so that this member can rebuild its lost
+/// checkpoint.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PullSnapshot {
     /// True to ask for the first chunk of a new snapshot.

@@ -20,8 +20,8 @@ const HELD_FOR: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Drops an append request that only updates the commit index if another request follows closely. Raft does not miss
-/// the reply to it, because the reply to the later request acknowledges all earlier entries too.
+/// Drops a Raft append request that only updates the commit index if another request follows closely. The dropped
+/// request needs no reply, because the reply to the later request acknowledges all earlier entries too.
 pub(super) fn piggyback(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let start = (appends.fuse(), None::<Instant>, false);
     stream::unfold(start, |(mut appends, mut last, mut is_busy)| async move {

@@ -24,7 +24,7 @@ struct LineBudget {
 }
 
 impl RefusalLog {
-    /// Creates a log whose rate limit is unused.
+    /// Creates a rate-limited log of refused connections and requests, with no lines counted against the limit yet.
     pub fn new() -> Self {
         Self(Mutex::new(LineBudget { began: Instant::now(), lines: 0, omitted: 0 }))
     }

@@ -118,8 +118,9 @@ fn progress_in(frame: &Frame) -> Option<LogId> {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             let request: AppendEntriesRequest<TypeConfig> =
                 postcard::from_bytes(&frame.body).ok()?;
-            // An append request does not say where its sender's log ends. Assume the lowest log id of the sender's
-            // term, because every leader begins its term with an entry.
+            // An append request does not say where its sender's log ends. Use the lowest possible log id in the
+            // sender's term as a lower bound, which is safe because every leader appends an entry at the start of its
+            // term.
             Some(LogId::new(request.vote.leader_id, 0))
         }
         _ => None,
@@ -241,7 +242,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
     }
 }
 
-/// The reply to a message that only members of another release know.
+/// The error reply to a message of a kind that this release does not know, or that it cannot decode.
 fn unknown(kind: u8) -> Bytes {
     encode::<()>(Err(Error::UnknownMessage { kind }))
 }
@@ -296,8 +297,9 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
 
 /// Fails unless this member may take part in the caller's election.
 ///
-/// A directory that has lost its data must not help to elect a member that lacks entries which this member had
-/// acknowledged. So a member votes only once it has the log entry that added it, and with that entry all earlier ones.
+/// A member that has lost its data directory no longer has the entries that it once acknowledged, and must not help to
+/// elect a candidate that lacks them. So a member votes only once it has the log entry that added it to the group, and
+/// with that entry all earlier ones.
 fn may_elect(core: &Core, session: &Session) -> Result<(), Error> {
     if !eligibility::may_vote(core) {
         return Err(core.not_initialised());
@@ -315,7 +317,7 @@ async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Er
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,
-        // Box this future, because otherwise the task of every message from another member would have to hold it.
+        // Box this future. Otherwise its size would be added to the task of every message from another member.
         _ => Box::pin(member.lead(request)).await,
     }
 }

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 /// The protocol number in frames that are sent before two members have agreed on a version.
 pub(crate) const NOT_AGREED: u8 = 0;
 const HEADER: usize = 20;
-/// The offset in a frame from which its checksum is computed.
+/// The offset in a frame at which the bytes covered by its checksum begin.
 const CHECKED: usize = 8;
 /// The size limit of a frame's body. It is far above any real message, so a longer frame does not belong to this
 /// protocol.

@@ -32,7 +32,8 @@ impl PeerAddress {
             return;
         }
         let left = std::mem::replace(&mut self.known, addr.to_owned());
-        // If the member moves twice, keep its first address as the fallback: it may never have answered at the second.
+        // If the member changes its address again before it has answered at its new one, keep the original address as
+        // the fallback: the address in between may never have worked.
         let earlier = self.earlier.take().unwrap_or(left);
         self.earlier = Some(earlier).filter(|earlier| earlier != addr);
     }

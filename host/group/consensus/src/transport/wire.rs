@@ -71,7 +71,8 @@ impl Sender {
         frame.body.len() > MIN_FRAGMENT && frame.body.len() > fitting()
     }
 
-    /// Queues a frame. With `is_paced`, the frame waits for the send window, if its protocol has fragments.
+    /// Queues a frame for sending. If `is_paced` is set and the frame's protocol version supports fragments, the frame
+    /// is sent only as the flow control window allows.
     pub(crate) async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
         if !is_paced || frame.protocol < FRAGMENTS_SINCE || self.is_closed() {
             return self.queue.send(frame.encode()).await.map_err(|_| Closed);
@@ -192,7 +193,8 @@ impl Transfers {
         Some(fragment)
     }
 
-    /// Cuts a fragment of up to `bytes` off the long frame whose turn it is.
+    /// Long frames are sent in fragments, taking turns. Returns the next fragment, of up to `bytes`, from the frame at
+    /// the front of the queue.
     fn cut(&mut self, bytes: usize) -> Option<Frame> {
         let mut frame = self.outgoing.pop_front()?;
         if frame.part == Part::Abandoned {

@@ -23,7 +23,7 @@ use crate::upgrade::versions::{FEATURES, Versions};
 /// The key of the group's feature level in the space `system`. Without this document, the group has level 1.
 pub(crate) const KEY: &str = "features";
 
-/// A feature level of a group.
+/// A Raft group's feature level: a number that determines which data formats its members may write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeatureLevel {
     /// The number of the level, starting at 1.

@@ -1,5 +1,5 @@
-//! Loads the state from a rows file. One thread reads and checks the rows, while the calling thread sorts and packs
-//! them.
+//! Loads the store's state from a checkpoint's file of key-value rows. One thread reads and checks the rows, while the
+//! calling thread sorts them and packs them into the in-memory table.
 
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -11,7 +11,8 @@ use super::rows::{Extent, RowsFile};
 use crate::state::{ROW_OVERHEAD, State};
 use crate::types::{Key, Record, Space};
 
-/// How many bytes of rows are sorted at once. Three such batches are in memory beside the state.
+/// How many bytes of rows are sorted at once while a checkpoint is loaded. Three such batches are in memory in addition
+/// to the loaded data.
 const BATCH_BYTES: usize = if cfg!(test) { 256 << 10 } else { 16 << 20 };
 
 /// A batch of rows read from the checkpoint file: one list for each keyspace, in the order of the file.

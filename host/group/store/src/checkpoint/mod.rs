@@ -114,8 +114,9 @@ impl Checkpoint {
         self.entry.applied
     }
 
-    /// The recent writes that had no effect, up to the checkpoint's last entry. The log alone does not show whether a
-    /// guard failed or a delete found no key. `None` if an older daemon wrote the checkpoint.
+    /// The recent write operations that changed no key, up to the checkpoint's last log entry. They are stored because
+    /// the Raft log alone does not show that a transaction's condition failed or that a delete found no key. `None` if
+    /// an older daemon wrote the checkpoint.
     pub(crate) fn void_ops(&self) -> Option<VoidOps> {
         self.catalogue.void_ops(self.entry.applied)
     }

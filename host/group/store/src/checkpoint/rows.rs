@@ -62,7 +62,8 @@ impl RowsFile {
             .mode(0o600)
             .open(path)?;
         file.write_all_at(MAGIC, 0)?;
-        // Sync the new file now, because the checkpoint's metadata may name it before it has any row.
+        // Fsync the new file now, because the checkpoint's metadata may refer to this file before any row has been
+        // written to it.
         file.sync_data()?;
         Ok(Self { path: path.to_path_buf(), file })
     }

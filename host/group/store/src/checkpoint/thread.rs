@@ -167,7 +167,8 @@ impl CheckpointThread {
         Ok(image)
     }
 
-    /// Writes these changes, or the whole state if the rows file is stale.
+    /// Writes these changes to the checkpoint. If its file of rows holds too much outdated data, rewrites the whole
+    /// state instead.
     fn write(&mut self, image: Image, changes: Changes) -> Result<(), CheckpointError> {
         if changes.rows.is_empty() && changes.applied == self.checkpoint.applied() {
             return Ok(());

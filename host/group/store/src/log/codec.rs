@@ -62,7 +62,8 @@ impl Decode for StoredVote {
     }
 }
 
-/// An entry's payload: `version, length, !length` and the payload in postcard.
+/// The payload of a Raft log entry. On disk it consists of a format version, the length, the bitwise complement of the
+/// length, and then the payload encoded with postcard.
 #[derive(Debug, Clone)]
 pub(crate) struct StoredPayload(pub Payload);
 

@@ -55,7 +55,7 @@ impl FsyncWaiter {
         let result = result.as_ref().copied().map_err(|e| io::Error::new(e.kind(), e.to_string()));
         match self {
             FsyncWaiter::Raft(callback) => callback.io_completed(result),
-            // The task may be gone; then nobody needs the answer.
+            // Ignore a failed send: it only means that the task that was waiting for the fsync is gone.
             FsyncWaiter::Task(sender) => drop(sender.send(result)),
         }
     }
@@ -192,8 +192,8 @@ impl raft_log::Callback for PendingFsync {
 
 impl Drop for PendingFsync {
     fn drop(&mut self) {
-        // If waiters are left, the fsync never completed because the log's thread has ended. Requests that arrived
-        // since must fail too.
+        // If requests still wait for this fsync, it never completed because the log's thread has ended. Requests that
+        // are queued for the next fsync must then fail too.
         let mut lost = std::mem::take(&mut self.waiters);
         let more = {
             let mut queue = self.flusher.queue.lock();

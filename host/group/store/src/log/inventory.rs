@@ -20,7 +20,8 @@ use super::flush::LogTypes;
 use crate::files::write_atomically;
 use crate::raft::{TypeConfig, Vote};
 
-/// The format version of `log.json`. A new field needs no new version if an older daemon may ignore and drop the field.
+/// The format version of `log.json`. Adding a field needs no new version, provided that it is harmless for an older
+/// daemon to ignore the field and to drop it when rewriting the file.
 const FORMAT: u32 = 1;
 
 /// The content of `log.json`.

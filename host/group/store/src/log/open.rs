@@ -86,11 +86,12 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     config.log_cache_max_items = Some(CACHE_ENTRIES);
     config.log_cache_capacity = Some(CACHE_BYTES);
     config.wal.chunk_max_size = Some(usize::try_from(file_bytes).unwrap_or(usize::MAX));
-    // Never start a new log file because of its number of records: the writer of `log.json` detects a new file by the
-    // log's length alone.
+    // Start a new log file only because of its size, never because of its number of records. The code that lists the
+    // log's files in `log.json` detects a new file from the log's length in bytes alone.
     config.wal.chunk_max_records = Some(usize::MAX);
     config.wal.read_buffer_size = Some(1 << 20);
-    // Appends during one fsync share the next; waiting for more would only add latency.
+    // Do not delay an fsync to collect more appends. Appends that arrive during one fsync already share the next one,
+    // so waiting would only add latency.
     config.wal.flush_batch_wait = Some(Duration::ZERO);
     RaftLog::open(Arc::new(config))
 }

@@ -45,7 +45,7 @@ pub fn reclaim(dir: &Path, covered: LogId) -> io::Result<u64> {
     Ok(freed)
 }
 
-/// The index at which the log ended when this file was begun.
+/// The index of the last Raft log entry that was written before this log file was started.
 fn last_before(file: &Path) -> Option<u64> {
     let reader = io::BufReader::new(File::open(file).ok()?);
     match RaftLogRecord::<LogTypes>::decode(reader).ok()? {

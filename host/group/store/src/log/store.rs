@@ -227,7 +227,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         self.headroom.prepare(0);
         self.log.with(|log| log.purge(StoredLogId(log_id)))?;
-        // Whole files are removed after the fsync of the purge record.
+        // Flush now, because the log deletes purged files only after its record of the purge has been fsynced.
         self.flush().await
     }
 }

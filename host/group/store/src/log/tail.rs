@@ -33,7 +33,8 @@ pub(super) fn cut_unwritten(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Whether a log file begins with a complete record. Every file does so before anything in it is acknowledged.
+/// Whether a log file begins with a complete record. A file's first record is always complete before any write in that
+/// file is acknowledged.
 pub(super) fn has_beginning(path: &Path) -> io::Result<bool> {
     match RaftLogRecord::<LogTypes>::decode(io::BufReader::new(File::open(path)?)) {
         Ok(_) => Ok(true),

@@ -140,7 +140,7 @@ async fn every_flush_is_answered_and_a_drop_waits_for_pending_ones() {
         for waiter in waiters {
             waiter.await.unwrap();
         }
-        // Start a flush and do not wait for it, so that the drop has to.
+        // Start a flush without waiting for it, so that dropping the log has to wait for it.
         let _ = log.flush().now_or_never();
         drop(log);
     }

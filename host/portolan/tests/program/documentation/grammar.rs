@@ -27,7 +27,7 @@ fn is_zone(argument: &&Arg) -> bool {
     names.iter().any(|name| name.as_str() == "ZONE")
 }
 
-/// The naming and argument rules of the command line that a command breaks.
+/// Lists the style rules for command names and arguments that this command violates.
 fn broken(path: &str, command: &Command) -> Vec<&'static str> {
     let name = command.get_name();
     let verbs = command.get_subcommands().filter(|it| !it.is_hide_set());

@@ -90,7 +90,7 @@ pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSe
         .collect()
 }
 
-/// The phrase by which a forecast's risks and errors name a shard.
+/// The phrase that identifies a shard in the risks and errors that are predicted for a site's loss or move.
 pub(crate) fn shard_name(cluster: impl std::fmt::Display, index: usize) -> Message {
     message!("site-shard-of", "shard {index} of {cluster}")
 }

@@ -61,8 +61,8 @@ pub(crate) fn add(
         let shard = &cluster.shards[outlook.index];
         let others = shard.nodes.iter().filter(|it| it.id != successor.id).filter(is_needed);
         let nodes = Vec::from_iter([*successor].into_iter().chain(others));
-        // Require a live replication link except when a site returns: a return waits until the former master has caught
-        // up.
+        // Require that the replica to be promoted has a live replication link, except when a site returns to service.
+        // That operation itself waits until the site's former master has caught up.
         if change != SiteChange::Return {
             evidence.needs.push(Need {
                 kind: DependencyKind::Replication,
@@ -74,7 +74,8 @@ pub(crate) fn add(
                 trial: Trial::Link { cluster: name.clone(), node: addr.to_string() },
             });
         }
-        // After a site's loss, check every eligible replica, because whichever has the most data takes over.
+        // If a site is lost, check every replica that may be promoted, because whichever has the most data becomes the
+        // master.
         let could_succeed =
             |it: &&&Node| it.id == successor.id || change == SiteChange::Loss && !it.is_barred();
         evidence.needs.extend(nodes.iter().filter(could_succeed).map(|node| Need {
@@ -119,7 +120,8 @@ pub(crate) fn add(
     }
 }
 
-/// Runs a forecast's tests of database nodes on this member, and returns the results in the order of the tests.
+/// Runs, from this member, the live tests of database nodes that check whether a site could fail over. Returns the
+/// results in the order of the tests.
 pub(crate) async fn try_out(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -157,8 +159,8 @@ pub(crate) async fn try_out(
     });
     let tried = Vec::from_iter(disks.enumerate().map(
         |(index, (name, cluster, node, finding))| async move {
-            // Test disks only in a full check. The web console repeats lighter checks, which must not test the disks
-            // each time.
+            // Test the nodes' disks only in a full check of a site. The web console runs a lighter check again and
+            // again, which must not test the disks each time.
             let room = if index < DISKS_AT_ONCE && effort == Effort::Full {
                 shards.inventory.try_disk(cluster, node).await
             } else {

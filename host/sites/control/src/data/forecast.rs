@@ -105,7 +105,7 @@ async fn outlooks(
 }
 
 /// Checks that the database nodes that are expected to survive the loss of `site` really are elsewhere. Adds a warning
-/// to the forecast for nodes that have an address of `site` or no known site.
+/// to the predicted outcome of that loss for each node that has an address of `site`, and for nodes with no known site.
 fn add_what_stays(
     forecast: &mut DataForecast,
     clusters: &SitedClusters,

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::data::clusters::ClusterCache;
 
-/// The minimum pause between two probes of a shard (200 ms), and the pause per watched shard (5 ms). The longer of the
-/// minimum and the total applies.
+/// The pause between two probes of a shard, as a minimum (200 ms) and a time per monitored shard (5 ms). The pause is
+/// the number of shards times 5 ms, but at least the minimum.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(5));
 /// The shortest write interruption that is reported, because probes are too rare to measure a shorter one. A master
 /// handover measures its own interruption.

@@ -67,8 +67,8 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
     Ok(followers)
 }
 
-/// Hands a cluster's masters over to the site to which its associated DNS services have failed over. Returns true if a
-/// handover failed and client writes were paused.
+/// After a cluster's associated DNS services have failed over to another site, hands the cluster's masters over to that
+/// site too. Returns true if a handover failed and client writes were paused.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
     let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {

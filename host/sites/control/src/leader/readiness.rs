@@ -34,8 +34,8 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
             worker.report(&result);
             awaits_confirmation = result.unwrap_or(false);
         }
-        // Evaluate again soon if a site has a new risk, which only a second evaluation can confirm. Another long pause
-        // would double the time until its alert.
+        // Evaluate the sites again soon if one has a new risk, because a risk raises an alert only after a second
+        // evaluation confirms it. The usual long pause would double the time until that alert.
         pause = match awaits_confirmation {
             true => INTERVAL,
             false => (began.elapsed() * REST).clamp(INTERVAL, LONGEST_PAUSE),

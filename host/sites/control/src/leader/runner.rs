@@ -24,8 +24,8 @@ pub(super) async fn run(sites: &Sites, term: &CancellationToken, worker: Worker)
     }
 }
 
-/// Advances the site evacuation or return in progress by one step. Returns when to run again, unless a stored document
-/// changes first.
+/// Advances the site evacuation or return in progress by one step. Returns the time at which to call this again. A
+/// change of a stored document triggers the next call earlier.
 async fn turn(
     sites: &Sites,
     term: &CancellationToken,

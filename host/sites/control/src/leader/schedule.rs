@@ -9,8 +9,8 @@ use portolan_types::{Message, ToMessage as _, message, now_ms};
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
 
-/// A missed maintenance window may still open late by up to its duration, but at least this long and at most
-/// `MOST_GRACE_MS`. After that, nobody expects it any more.
+/// The minimum grace period for opening a missed maintenance window late. The grace period is the window's duration,
+/// clamped between this value and `MOST_GRACE_MS`. After that, nobody expects the maintenance any more.
 const LEAST_GRACE_MS: u64 = 60_000;
 const MOST_GRACE_MS: u64 = 600_000;
 
@@ -52,8 +52,8 @@ async fn open(
         draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
-    // If several openings of a maintenance window were missed, report only one and skip the rest. An opening that is
-    // recent enough to run late is not skipped.
+    // If a recurring maintenance window has missed several of its start times, report only one as missed and skip the
+    // rest. A start time that is recent enough for the window to still open late is not skipped.
     let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
     let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
     sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)
@@ -82,8 +82,9 @@ async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
     Ok(None)
 }
 
-/// When the site that a maintenance window has evacuated returns to service automatically. `None` while the evacuation
-/// plan is running, because it must end first, and while it is paused, because it is then left to the operator.
+/// The time at which a site that was evacuated for a maintenance window returns to service automatically. `None` while
+/// the evacuation is running, because it must end first. Also `None` while the evacuation is paused, because the
+/// operator then decides.
 fn returns_at(plan: &Plan) -> Option<u64> {
     match plan.state {
         _ if plan.undone_by.is_some() => None,

@@ -193,8 +193,9 @@ impl<'a> StepRun<'a> {
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
-        // Store the fresh forecast only if the plan has none yet, or if the stored forecast's risks have cleared.
-        // Otherwise keep the forecast that the operator saw, because the final report is compared with it.
+        // Store the new prediction of the plan's effects only if the plan has none yet, or if the risks in the stored
+        // one have cleared. Otherwise keep the prediction that the operator saw, because the plan's final report is
+        // compared with it.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }

@@ -28,10 +28,11 @@ use crate::store::SPACE;
 /// to become active.
 const CALM: Duration = Duration::from_secs(1);
 const ALERT: Duration = Duration::from_millis(200);
-/// After an outage has lasted this many milliseconds, the site resource's state is polled at the usual pace again.
+/// A site resource (such as a database) is polled faster during an outage. After the outage has lasted this many
+/// milliseconds, polling returns to the usual pace.
 const ALERT_FOR_MS: u64 = 120_000;
-/// A site resource's observed state in which only figures or wording have changed is stored at most once in this many
-/// milliseconds.
+/// The minimum time, in milliseconds, between two writes of a site resource's observed state to the store, if only
+/// numbers or message texts in that state have changed.
 const FIGURES_EVERY_MS: u64 = 30_000;
 /// How long a site resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
 /// move. It is also the pause before the next such order.

@@ -19,7 +19,8 @@ use super::{Fleet, Handle};
 use crate::progress::millis;
 use crate::store::SiteStore;
 
-/// The time limit for all plugins in one forecast, so that a hanging plugin cannot block it.
+/// The time limit for all plugin calls made while predicting the effects of a site's loss or move, so that a hanging
+/// plugin cannot block the prediction.
 const WITHIN: Duration = Duration::from_secs(12);
 const AT_ONCE: usize = 8;
 /// The maximum number of standby servers to examine when looking for one that can take over a plugin-managed resource,

@@ -42,7 +42,8 @@ pub(super) struct Move<'a> {
     pub(super) sites: &'a Sites,
     pub(super) name: &'a str,
     pub(super) terms: Terms,
-    /// The site that is being evacuated. The instance that is active there is stored for the site's return.
+    /// The site that is being evacuated, if any. The resource's active instance at that site is remembered, so that it
+    /// can be made active again when the site returns.
     pub(super) leaves: Option<&'a str>,
 }
 
@@ -120,8 +121,8 @@ impl Move<'_> {
         }
     }
 
-    /// The candidate instance that may be made active, given how much data this move of a site resource may lose. Fails
-    /// if there is none.
+    /// Chooses which candidate instance of a site resource (such as a database) to make active, given how much data the
+    /// switch may lose. Fails if no candidate qualifies.
     async fn admit<'s>(
         &self,
         handle: &super::Handle,

@@ -1,4 +1,5 @@
-//! What the leader has observed of each site resource (such as a database), in the store. Any member reads it.
+//! Keeps the leader's latest observations of each site resource (such as a database) in the replicated store, where any
+//! member can read them.
 
 use std::net::IpAddr;
 

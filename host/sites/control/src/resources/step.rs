@@ -40,8 +40,8 @@ pub(crate) async fn attempt(
     let (store, scenario, is_return) =
         (&sites.store, &plan.scenario, plan.direction() == Direction::Return);
     let (_, before) = states::load(&store.member, name).await?;
-    // A site's return skips a site resource whose plugin was never asked to move it, so that a broken plugin cannot
-    // block a rollback.
+    // When an evacuated site returns to service, skip a resource (such as a database) that the evacuation never asked
+    // its plugin to move. A broken plugin then cannot block the rollback of an evacuation.
     if is_return && before.home.as_ref().is_none_or(|it| !is_same_site(&it.site, &scenario.site)) {
         return Ok(());
     }

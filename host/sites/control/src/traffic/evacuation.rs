@@ -121,8 +121,8 @@ fn first_unsettled<'a>(
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
     let (health, advices) =
         (SnapshotHealth::new(snapshot, &addresses, now_ms()), steering.policies.advices());
-    // Search the services from the end: DNS steering stores their new sites in order, so the last services finish
-    // moving last.
+    // Search the services in reverse order. DNS steering stores each service's new sites one service after another, so
+    // the last services finish moving last.
     snapshot.owners.iter().rev().find_map(|(name, before)| {
         let service = &snapshot.services.get(name)?.document;
         let after = health.assign(service, &sites, &before.document, advices.of(name));

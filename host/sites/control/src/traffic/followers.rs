@@ -30,8 +30,8 @@ pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 impl FollowerCache {
     pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
         let mut snapshot = store.snapshot();
-        // If the DNS steering state is not loaded yet, load it now. An empty state would look as if no service used any
-        // cluster, and the stored locations of all masters would be deleted.
+        // If the DNS steering state is not loaded yet, load it now. With an empty state, no service would seem to use
+        // any cluster, and the stored records of which sites each cluster's masters should be at would be deleted.
         if snapshot.revision == Revision::ZERO {
             snapshot = Arc::new(store.current_snapshot().await?);
         }
@@ -128,7 +128,8 @@ pub(crate) async fn store_masters(
     Ok(())
 }
 
-/// Stores one batch of changed master sites. Returns `None` if there was nothing to store.
+/// Stores which sites host the masters of each cluster, for one batch of the clusters where that has changed. Returns
+/// `None` if there was nothing to store.
 async fn store_batch(
     store: &SteeringStore,
     sites: &DataSites,

@@ -35,13 +35,15 @@ use crate::traffic::{nodes, spares};
 /// For how many milliseconds the forecast of which DNS lines move to other sites is reused while nothing but the time
 /// changes.
 const REUSED_MS: u64 = 60_000;
-/// The polling interval and the maximum number of polls while a forecast waits for the first health check results.
+/// The polling interval and the maximum number of polls while the prediction of a site's loss or move waits for the
+/// first health check results.
 const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
 
 pub(crate) struct TrafficForecaster {
     steering: Arc<Steering>,
-    /// The last forecast of each site, with its assumptions. It is cached because the leader asks every few seconds,
-    /// and thousands of services take a while.
+    /// For each site, the last prediction of how DNS records would change without it, and the assumptions behind that
+    /// prediction. It is cached because the leader asks every few seconds, and computing it for thousands of services
+    /// is slow.
     last: Mutex<BTreeMap<String, (Assumptions, Outcome)>>,
 }
 

@@ -20,8 +20,8 @@ const WITHIN: (Duration, Duration) = (Duration::from_secs(3), Duration::from_sec
 /// quota.
 const REQUESTS: u32 = 8;
 const QUOTA_WAIT: Duration = Duration::from_secs(1);
-/// The base pause before a failed write is retried. Several members write at once, and some servers accept only one
-/// change of a zone at a time.
+/// The base pause before a failed test write to a DNS provider is retried. Several members run the test at once, and
+/// some DNS servers accept only one change of a zone at a time.
 const AGAIN: Duration = Duration::from_millis(150);
 /// The TTL of the TXT record that is written to test a DNS provider, in seconds. Every provider accepts it or raises
 /// it.

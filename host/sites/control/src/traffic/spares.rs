@@ -14,7 +14,8 @@ use portolan_steering::Steering;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{Message, message, now_ms};
 
-/// The most checks that one request may make this member run. For further checks, their last results are used.
+/// The maximum number of health checks that this member runs for one request. For any checks beyond that number, it
+/// uses their last results.
 const CHECKS_AT_ONCE: usize = 64;
 
 /// Returns the tests that show whether the standby sites are ready for the DNS failovers in `moves`. Each standby
@@ -38,8 +39,8 @@ pub(crate) fn needs(
             .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
         let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
         for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
-            // Of the services that have no health check of their own at this site, test only the first. The others
-            // would repeat the same site-level check.
+            // Several services may have no health check of their own at this site. Test only the first of them, because
+            // the others would repeat the same check of the whole site.
             let is_checked = |service: &Service| service.check_at(&site.code).is_some();
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {

@@ -1,4 +1,5 @@
-//! Tells the clusters which sites are down, so that a silent master there is replaced without a wait.
+//! Tells the Redis cluster manager which sites are down, so that an unresponsive master at such a site is replaced
+//! without the usual wait.
 
 use std::sync::{Arc, Weak};
 

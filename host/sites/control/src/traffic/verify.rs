@@ -139,9 +139,9 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // On a site's return, a service that follows database masters is normally verified after the masters move.
-            // If its masters are split between sites, its records can move back earlier, so verify it in the traffic
-            // phase too.
+            // When a site returns to service, the DNS answers of a service that follows database masters are normally
+            // verified after the masters move. If the masters are split between sites, the service's records can move
+            // back earlier, so also verify them in the phase that moves DNS traffic.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

@@ -141,7 +141,7 @@ struct Round {
     passes_ms: u64,
 }
 
-/// Whether a message arrives or is lost, and whether the sender learns which.
+/// Whether a simulated webhook message arrives or is lost, and whether its sender finds out what happened to it.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
     Arrives,

@@ -19,8 +19,8 @@ pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)>
 }
 
 impl Ledger {
-    /// The last recorded state, such as up or down, of a service, site, line or shard. It may not apply yet: a recovery
-    /// is dated to when cached DNS answers will expire.
+    /// The last recorded state, such as up or down, of a service, site, line or shard. That state may not have begun
+    /// yet, because a recovery is recorded with the future time at which cached DNS answers will expire.
     pub fn condition(&self, subject: &Subject) -> Option<Condition> {
         self.conditions.get(subject).map(|it| it.1)
     }

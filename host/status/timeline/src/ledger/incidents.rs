@@ -1,9 +1,9 @@
 //! Groups failures into incidents.
 //!
-//! A failure joins an open incident at the same site or host in three cases: the whole site is down; both began at
-//! about the same time; or the incident's failures have all ended and its cause is of the same category, such as
-//! database or site. A shard that takes no writes or has lost some also joins an incident that includes its cluster and
-//! began at about the same time.
+//! A failure joins an open incident at the same site or host in three cases: the whole site is down; the failure and
+//! the incident began at about the same time; or the incident's failures have all ended, and its cause is of the same
+//! category as the new failure, such as database or site. A shard that refuses writes or has lost writes also joins an
+//! incident that involves its cluster and began at about the same time.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +80,8 @@ impl Ledger {
         self.cases.values()
     }
 
-    /// Records a failure, unless it is already open. Returns the number of its incident.
+    /// Records the start of a failure, unless that failure is already recorded as ongoing. Returns the number of its
+    /// incident.
     pub fn begin(&mut self, fault: Fault) -> u64 {
         let fault = self.dated(fault);
         let Fault { trouble, detected_ms, .. } = &fault;
@@ -272,7 +273,7 @@ impl Ledger {
             let mut effect = effect_of(case, &faults);
             let mut wrong =
                 if faults.is_empty() { Vec::new() } else { std::mem::take(&mut effect.wrong) };
-            // List failed members last, because they matter least to clients.
+            // List failures of Raft members last, because they matter least to clients.
             let (members, others): (Vec<_>, Vec<_>) =
                 faults.into_iter().partition(|it| it.kind == TroubleKind::MemberSilent);
             let left_out = (members.len() + others.len()).saturating_sub(STILL_WRONG);

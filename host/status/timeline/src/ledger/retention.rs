@@ -14,8 +14,8 @@ use crate::{DAY_MS, KEPT_DAYS};
 const MAX_ENTRIES: [usize; 2] = [10_000, 20_000];
 /// How many incidents that have ended are kept.
 const MAX_INCIDENTS: usize = 1_000;
-/// How many new entries must be added before the entries are counted again to enforce their limits. Counting is slow,
-/// because it decodes each entry.
+/// The limits on the number of timeline entries are enforced only after this many new entries have been added. Counting
+/// the entries is slow, because it decodes each one.
 const COUNTED_AFTER: u64 = 1_000;
 
 /// Which of the two limits in [`MAX_ENTRIES`] applies to a timeline entry. Returns 0 for operators' changes and for the

@@ -19,12 +19,13 @@ use crate::keys::{self, SPACE};
 /// How far the timeline's time may be ahead of the system clock before the clock counts as set back. The clocks of two
 /// leaders may differ by this much, and one update of the timeline may take this long.
 const SLACK_MS: u64 = 10_000;
-/// After the system clock is set back, the timeline's own clock pauses to let it catch up. It still runs for this many
-/// milliseconds after each record, so that alerts that wait on a timer are sent.
+/// After the system clock is set back, the timeline's own clock pauses until the system clock has caught up. Even then,
+/// the timeline's clock runs for this many milliseconds after each new record, so that alerts that wait on a timer are
+/// sent.
 const AFTERMATH_MS: u64 = 120_000;
-/// After the system clock is set back, the timeline's own clock is ahead of it. Event timestamps within this many
-/// milliseconds of the system clock are then shifted forward by the difference. An hour covers late reports and most
-/// DNS expiry times.
+/// After the system clock is set back, the timeline's own clock is ahead of it. An event timestamp that is within this
+/// many milliseconds of the system clock is then moved forward by the gap between the two clocks. One hour is enough
+/// for events that are reported late, and for most times at which cached DNS answers expire.
 const NEAR_MS: u64 = 3_600_000;
 /// The furthest that an event's timestamp may lie in the future, in milliseconds. An outage's end is post-dated by the
 /// DNS TTL, but never by this much.
@@ -63,9 +64,9 @@ impl Ledger {
         }
     }
 
-    /// Repairs timeline records that are dated in the future because the system clock was wrong. This happens in two
-    /// cases: the clock jumped forward and then back, or it has settled and is still over a day behind the records.
-    /// Returns true after a repair. The caller must then store and reload the ledger.
+    /// Repairs timeline records that are dated in the future because the system clock was wrong. A repair is made in
+    /// two cases: the clock jumped forward and then back again, or the clock is now stable but still over a day behind
+    /// the records. Returns true after a repair. The caller must then store and reload the ledger.
     pub fn rewind(&mut self) -> bool {
         if self.lead_ms() <= SLACK_MS {
             return false;

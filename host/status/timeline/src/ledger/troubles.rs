@@ -114,8 +114,8 @@ impl Ledger {
         Some(open)
     }
 
-    /// Removes the failures that are still stored as open although their incident has ended. They are left over if a
-    /// leader died between closing the incident and removing them.
+    /// Removes the failure records that are still marked as ongoing although the incident that they belong to has
+    /// ended. Such records are left over if a leader died after closing the incident and before removing them.
     pub(super) fn drop_orphans(&mut self) {
         let is_open = |number| self.cases.get(&number).is_some_and(|it| it.is_open());
         let orphans = self.faults().filter(|it| !it.incident.is_some_and(is_open));

@@ -1,4 +1,4 @@
-//! The automatic backups of this member.
+//! Reports problems with this member's automatic backups.
 
 use std::convert::Infallible;
 

@@ -16,7 +16,8 @@ use portolan_types::{MemberId, Message, Trouble, TroubleKind, message, now_ms};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// A migration is reported as stalled when it has made no progress for this long and has recorded a reason.
+/// A migration is reported as stalled when it has made no progress for this many minutes and a reason for the delay is
+/// stored with it.
 const STALLED_MINUTES: u64 = 5;
 
 /// Reports the troubles of database clusters. The `View` has the state of each cluster, keyed by `namespace/cluster`.

@@ -16,7 +16,7 @@ impl ConditionSource for CredentialFiles<'_> {
     type Error = Infallible;
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        // Ignore a failure to read the store: it is reported as a trouble elsewhere.
+        // Ignore a failure to read the store: another status check reports that problem.
         let faults = self.0.connections.credential_faults().await;
         let troubles = faults.into_iter().flatten().map(|(binding, fault)| {
             let text = message!(

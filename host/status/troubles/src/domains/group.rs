@@ -11,8 +11,8 @@ use crate::report::{Report, Reports};
 
 /// A member counts as silent after this long. This spans many heartbeat intervals, even between distant members.
 pub(crate) const SILENT_AFTER_MS: u64 = 10_000;
-/// A member counts as behind when it lags by this long. This is also the longest that the leader waits for a write to
-/// reach a majority.
+/// A member counts as behind once it has lacked committed entries for this long. The value equals the longest time that
+/// the leader waits for a write to reach a majority.
 const BEHIND_AFTER_MS: u64 = 30_000;
 
 /// The leader's status report or, if that is missing, the report of the member that answers the request.
@@ -44,7 +44,8 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     if let Some(reason) = &report.divergence {
         return vec![Trouble::new(TroubleKind::Diverged, "group", reason.clone())];
     }
-    // If a disk trouble is reported, omit "not ready", which is its consequence.
+    // If a problem with the member's disk is reported, do not also report that the member is not ready, which is only a
+    // consequence.
     let is_reported = troubles.iter().any(|it| it.kind == TroubleKind::Disk);
     if let Some(reason) = report.not_ready.as_ref().filter(|_| !is_reported) {
         let text = message!("status-member-not-ready", "member {id} is not ready: {reason}");
@@ -62,11 +63,12 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     troubles
 }
 
-/// The troubles of the group, as the answering member sees them.
+/// The problems of the Raft group, as seen by the member that answers the status request.
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     let mut troubles = own(asked);
     if asked.removed.is_some() || asked.divergence.is_some() {
-        // A removed or diverged member has an outdated view of the group.
+        // Report nothing about the group if this member was removed from it or its log has diverged from the group's,
+        // because its view of the group is then outdated.
         return troubles;
     }
     let view = &best_report(asked, reports).group;

@@ -143,8 +143,8 @@ fn halted(plan: &Plan) -> Option<Trouble> {
         }
         _ => return None,
     };
-    // Put the step's name in the reported problem's subject, so that two consecutive steps of a site's move that wait
-    // for approval raise separate alarms.
+    // Put the step's name in the reported problem's subject. Then, if two consecutive steps of a site's evacuation or
+    // return both wait for approval, each raises its own alarm.
     let step =
         plan.current().map(|(_, step)| step.name()).filter(|_| plan.state != PlanState::Paused);
     let words = Vec::from_iter([subject(plan)].into_iter().chain(step));

@@ -1,8 +1,8 @@
 //! Decides which messages one webhook gets. Pure: no I/O.
 //!
-//! An incident is sent as one alarm, with the kind and subject of its cause. A webhook that subscribes to all kinds
-//! gets the incident instead of the troubles that it explains. A webhook that lists kinds also gets each trouble of
-//! those kinds.
+//! An incident is sent as one alarm, with the kind and subject of the problem that caused it. A webhook that subscribes
+//! to all kinds of problem gets the incident instead of the individual problems that belong to it. A webhook that
+//! subscribes to a list of kinds also gets each individual problem of those kinds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const DETAIL: usize = 400;
 pub(crate) struct Findings {
     /// The problems that DNS steering has found, and that have already passed its confirmation delay.
     pub(crate) confirmed: Vec<Trouble>,
-    /// The troubles of whole sites. `None` if they could not be read.
+    /// The problems that affect whole sites. `None` if they could not be read.
     pub(crate) sites: Option<Vec<SiteAlarm>>,
     /// The problems of all subsystems that have persisted long enough to be reported. `None` if they are not known yet.
     pub(crate) lasting: Option<Arc<[Trouble]>>,
@@ -80,8 +80,8 @@ pub(super) struct Agenda<'a> {
     added: Revision,
     context: Context,
     findings: &'a Findings,
-    /// Maps each alarm to the incident or automatic action that it reports. If several match, it is the oldest that the
-    /// webhook has not received yet, or else the newest.
+    /// Maps each alarm to the incident or automatic action that it reports. If several match an alarm, the oldest one
+    /// not yet sent to the webhook is chosen, or the newest if all have been sent.
     occasions: BTreeMap<Identity, Occasion<'a>>,
 }
 

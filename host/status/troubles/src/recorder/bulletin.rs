@@ -14,8 +14,8 @@ use portolan_types::{Trouble, age_ms, now_ms};
 
 use super::services::Services;
 
-/// How long a trouble still counts as part of its incident after the recorder saw it end, in milliseconds. The delay is
-/// needed because the status and the site risk checks notice the end later.
+/// How long a problem still counts as part of its incident after the timeline recorder saw it end, in milliseconds. The
+/// delay is needed because the status report and the checks of each site's failover readiness notice the end later.
 const LINGERS_MS: u64 = 60_000;
 /// While an incident is still changing, alerts that a site lacks working failover are held back. This is the longest
 /// such delay, in milliseconds.
@@ -23,8 +23,8 @@ const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
 
-/// The recent incidents and the reported problems that they cover. The default value means that the leader is not
-/// recording the timeline.
+/// The recent incidents, and which of the currently reported problems belong to them. The default value means that the
+/// leader is not recording the timeline.
 #[derive(Default)]
 pub(crate) struct Bulletin {
     pub(crate) is_known: bool,
@@ -130,8 +130,9 @@ impl Editor {
         if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
             return Arc::clone(last);
         }
-        // A webhook is not told of incidents that ended before it was added, which is decided by store revision. For
-        // incidents that ended under an earlier leader, use the revision of the timeline's last write.
+        // A webhook is not told of incidents that ended before the webhook was added. Which came first is decided by
+        // comparing store revisions. For an incident that ended under an earlier leader, use the revision of the
+        // timeline's last write as its end.
         let (last, earlier) = match &self.last {
             Some(last) => (Arc::clone(last), revision),
             None => (Arc::default(), ledger.revision()),

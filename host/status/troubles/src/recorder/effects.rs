@@ -62,7 +62,7 @@ impl Situation<'_> {
         Effect { severity, headline, all_clear, wrong: wrong.into_iter().flatten().collect() }
     }
 
-    /// The headline to send if the incident ends now. `None` if no client was affected.
+    /// The headline of the "resolved" notification to send if the incident ends now. `None` if no client was affected.
     fn all_clear(&self) -> Option<Message> {
         let (down, served): (Vec<_>, Vec<_>) =
             self.case.incident.service_names.iter().partition(|it| self.services.is_stranded(it));

@@ -18,8 +18,8 @@ use crate::monitor::Domains;
 pub(super) struct Members {
     /// Since when this leader has been waiting for each member's first answer.
     awaited_ms: BTreeMap<MemberId, u64>,
-    /// When the previous leader stopped monitoring the members. A new leader's first check treats silent members as
-    /// silent since this time.
+    /// When the previous leader stopped monitoring the members. A member that does not answer at a new leader's first
+    /// check counts as unreachable since this time.
     blind_ms: Option<u64>,
 }
 

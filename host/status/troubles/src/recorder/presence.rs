@@ -31,7 +31,8 @@ pub(super) struct LastLeader {
 /// When this member became the leader, and whether it replaced a failed one.
 pub(super) struct Takeover {
     pub(super) at_ms: u64,
-    /// The previous leader and when it was last heard, if it fell silent instead of handing over.
+    /// The previous leader and when it was last heard from. Set only if that leader stopped responding, not if it
+    /// handed over its leadership.
     pub(super) lost: Option<(MemberId, u64)>,
 }
 

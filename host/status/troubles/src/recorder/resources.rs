@@ -13,13 +13,14 @@ use super::shards::{EndedStall, FIRST_PROBES_MS, Stall};
 use crate::domains::sites::of_resource;
 
 pub(super) struct Resources {
-    /// The start and end, in milliseconds, of the period before this leader in which no leader observed the site
-    /// resources.
+    /// The start and end, in milliseconds, of the period before this member became the leader during which no leader
+    /// was monitoring the site resources (such as databases).
     blind: (u64, u64),
     seen: BTreeMap<String, ResourceState>,
     /// The site resources whose plugin reports an active instance and no error.
     pub(super) observed: BTreeSet<String>,
-    /// The sites at which a site resource's instance has stopped being active, too recently to count as an outage.
+    /// The sites at which an instance of a plugin-managed resource, such as a database's primary, has stopped being
+    /// active so recently that this does not count as an outage yet.
     pub(super) doubts: BTreeSet<String>,
 }
 
@@ -76,9 +77,9 @@ impl Resources {
         stalls
     }
 
-    /// Records the start of an outage of a plugin-managed database. If a new leader finds it down at a site where a
-    /// member has also gone silent, both probably failed together. The outage is then backdated to when the previous
-    /// leader was lost.
+    /// Records the start of an outage of a plugin-managed database. If a new leader finds the database down at a site
+    /// where a Raft member has also stopped responding, the two probably failed together. The outage is then backdated
+    /// to when the previous leader was lost.
     fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
         let site = state.last_active().and_then(|it| it.site.as_deref());
         let (place, (blind_ms, started_ms)) =

@@ -47,7 +47,7 @@ pub(super) struct Findings<'a> {
 pub(super) struct Victims {
     /// The services that have no healthy server to move to.
     pub(super) stranded: Vec<String>,
-    /// Whether any stranded service is down for all of its clients, not only for some.
+    /// Whether any service that has no healthy server to move to is down for all of its clients, not only for some.
     pub(super) is_total: bool,
     /// The services whose new records the name servers do not serve yet, each with the time of the change.
     pub(super) moving: Vec<(String, u64)>,

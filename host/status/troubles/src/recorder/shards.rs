@@ -43,11 +43,11 @@ impl Stall {
 }
 
 pub(super) struct Shards {
-    /// When monitoring stopped before this leader took over. Failures that its first probes find are assumed to have
-    /// begun then.
+    /// The time at which monitoring stopped, before this leader took over. Failures found by this leader's first probes
+    /// are assumed to have begun at that time.
     blind_ms: u64,
     started_ms: u64,
-    /// For each cluster, the sites or hosts of its failures that are not confirmed yet.
+    /// For each cluster, the sites or hosts at which a failure is suspected but not confirmed yet.
     doubts: BTreeMap<String, BTreeSet<String>>,
     /// Each cluster's shard IDs, in order, as last seen. A change means that the shards' display names in the timeline
     /// must be updated.
@@ -100,8 +100,8 @@ impl Shards {
     pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
         let mut stalls = Vec::new();
         for sighting in domains.shards.sightings().take() {
-            // An empty probe result means that the cluster was deleted or that this member stopped leading. Process it
-            // only if the cluster was deleted, since it ends the cluster's open failures.
+            // A cluster report without shards means that the cluster was deleted or that this member stopped leading.
+            // Process it only in the first case, because processing it marks the cluster's ongoing failures as ended.
             if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
                 self.take_in(ledger, &sighting, &mut stalls);
             }

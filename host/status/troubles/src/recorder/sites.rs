@@ -27,8 +27,8 @@ pub(super) fn has_same_health(one: &SteeringSnapshot, other: &SteeringSnapshot) 
 }
 
 impl Sites {
-    /// Records the outages of sites and services. If any have just recovered, returns since when they have passed their
-    /// checks.
+    /// Records the outages of sites and services. If any of them have just recovered, returns the time at which they
+    /// began to pass their health checks again.
     pub(super) fn look(
         &mut self,
         ledger: &mut Ledger,

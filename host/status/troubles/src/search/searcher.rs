@@ -16,8 +16,9 @@ use crate::search::results::{Hit, HitGroup, HitKind, SearchResults};
 /// The error when a subsystem cannot be searched. Only its text is used.
 pub(crate) type Unreadable = Box<dyn Error + Send + Sync>;
 
-/// The kinds of search results in display order, each with the read permission that it requires. `Target::All` requires
-/// access to the whole scope. For the other kinds, access is checked for each result.
+/// The kinds of search results in display order, each with the read permission that it requires. A kind with
+/// `Target::All` requires read access to everything in its scope. For the other kinds, access is checked for each
+/// result.
 const KINDS: [(HitKind, Scope, Target<'static>); 14] = [
     (HitKind::Zone, Scope::Dns, Target::Unread),
     (HitKind::Service, Scope::Dns, Target::Unread),

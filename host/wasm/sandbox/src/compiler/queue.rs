@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A waiting component need not wait for running compilations that are at least this many times its size.
+/// A component that is queued for compilation does not wait for a running compilation whose component is at least this
+/// many times as large.
 const MUCH_LARGER: usize = 3;
 
 /// How many compilations may run beyond the concurrency limit, so that a small component need not wait for a much

@@ -13,7 +13,7 @@ use crate::{CallError, ProviderError};
 const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// Polls the pending changes until all have finished or `patience` has passed.
+/// Polls the pending DNS changes until all have finished or the time limit `patience` has passed.
 pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>>>(
     mut results: Each<Progress>,
     patience: Duration,

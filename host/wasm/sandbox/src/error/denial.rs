@@ -9,7 +9,8 @@ use portolan_types::{Message, message};
 use super::{CallError, ProviderError};
 
 impl CallError {
-    /// Adds the reason for the call's last denied request to this error, unless the error already contains it.
+    /// Adds to this error the reason why the sandbox last denied a network request of the plugin call, unless the error
+    /// already contains that reason.
     pub(crate) fn with_denial(self, denial: Option<&Message>) -> Self {
         match (self, denial) {
             // If the sandbox denied a network request, add the reason to the `ProviderError` itself. Wrapping the error

@@ -9,8 +9,8 @@ use portolan_types::Message;
 use super::credential_file::{CredentialFile, CredentialFiles, FileState};
 use crate::Grants;
 
-/// The credentials of one binding. A call keeps the credentials that it began with, so that it never signs with one key
-/// and sends the token of another.
+/// The credentials of one binding (a plugin configured for one account). A plugin call keeps the credentials that it
+/// began with even if they rotate, so that it never signs with one access key and sends the session token of another.
 pub(super) struct CredentialSource {
     asks: Vec<CredentialAsk>,
     grants: Arc<Grants>,

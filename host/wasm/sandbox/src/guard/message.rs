@@ -68,7 +68,8 @@ impl Response {
 pub(super) struct Hop {
     pub(super) method: Method,
     pub(super) url: Url,
-    /// The URL for errors: credentials in the target of a redirect are masked before it is parsed.
+    /// The URL to show in error messages. If it is the target of a redirect, credentials in it were masked before it
+    /// was parsed.
     pub(super) shown: Url,
     pub(super) headers: Vec<Header>,
     pub(super) body: Bytes,

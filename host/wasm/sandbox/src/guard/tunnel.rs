@@ -184,7 +184,7 @@ impl Refusal {
     }
 }
 
-/// Tries addresses in order. Each but the last gets half of the time that is left.
+/// Tries to connect to each address in order. Every attempt but the last may use half of the time that is left.
 async fn first_of<'a, A, F: Future<Output = Result<Stream, Refusal>>>(
     addresses: &'a [A],
     end: Instant,

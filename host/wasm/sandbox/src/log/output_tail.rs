@@ -23,7 +23,8 @@ pub(super) struct OutputTail {
 impl OutputTail {
     pub(super) fn add(&mut self, line: &str) {
         let line = line.trim();
-        // Rust's hint about backtraces is of no use here.
+        // Skip empty lines and the `note:` line about backtraces that a Rust panic prints, which is useless in a
+        // plugin's error message.
         if line.is_empty() || line.starts_with("note: ") {
             return;
         }

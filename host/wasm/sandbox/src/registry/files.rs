@@ -172,7 +172,8 @@ pub(super) fn next_claim(files: &BTreeMap<String, File>) -> u64 {
     claims.map(|(_, claim)| claim + 1).max().unwrap_or(0)
 }
 
-/// The file that provides each plugin, or will provide it: the first one that claimed its name.
+/// Maps each plugin name to the file that provides it, or will provide it. If several files have the same plugin name,
+/// the one that claimed the name first wins.
 pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
     let mut holders: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
     for (file_name, file) in files {
@@ -198,8 +199,8 @@ pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Op
     file.loaded.as_ref().map(|loaded| &loaded.plugin)
 }
 
-/// The plugins that run if the files in the plugin directory alone decide, without a list of trusted versions
-/// (`Trust`).
+/// The plugins that run when every valid file in the plugin directory is accepted, that is, when no list of trusted
+/// versions (`Trust`) selects among them.
 pub(super) fn running(files: &BTreeMap<String, File>) -> impl Iterator<Item = &Plugin> {
     let holders = holders(files).into_iter();
     holders.filter_map(move |(name, file)| files.get(file)?.plugin(name))

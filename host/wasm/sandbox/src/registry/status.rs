@@ -49,7 +49,7 @@ pub struct PluginStatus {
     /// How long the file's current content has been queued or compiling, in milliseconds. The previous version may run
     /// meanwhile.
     pub compiling_ms: Option<u64>,
-    /// Why the current content of the file does not run.
+    /// Why the plugin in the current version of the file cannot be run.
     pub error: Option<Message>,
     /// The hosts, credentials and settings schema that the manifest requests.
     pub asks: Option<Asks>,
@@ -78,11 +78,11 @@ pub enum PluginState {
     Ready,
     /// The plugin is being compiled, and no version of this file runs yet.
     Compiling,
-    /// The file is broken; the previous version runs.
+    /// The plugin's file is broken, so the previously loaded version keeps running.
     Outdated,
-    /// No version of this file runs.
+    /// The plugin in this file has failed, and no earlier version of it runs instead.
     Failed,
-    /// The file's version is not the trusted one. The trusted version runs instead.
+    /// The plugin file contains a version that the group does not trust. The trusted version runs instead.
     Held,
     /// This member does not have the trusted version yet.
     Awaited,
@@ -113,7 +113,7 @@ impl From<&Manifest> for Asks {
 /// An open circuit breaker: a plugin function that is temporarily not called for a binding, after repeated failures.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerStatus {
-    /// The binding's name.
+    /// The name of the binding: the provider account, cluster or the like for which the plugin is called.
     pub binding: String,
     /// The name of the plugin function whose failures this circuit breaker counts.
     pub function: Cow<'static, str>,
@@ -121,7 +121,7 @@ pub struct BreakerStatus {
     pub failures: u32,
     /// Milliseconds until the next attempt.
     pub retry_in_ms: u64,
-    /// The last failure.
+    /// The error message of the plugin function's last failed call.
     pub last: String,
 }
 

@@ -8,7 +8,8 @@ use super::{PluginTrust, TrustMode};
 use crate::{Digest, PluginsError};
 
 impl PluginTrust {
-    /// The name, digest and users of each trusted plugin. Empty if plugins are managed as files.
+    /// The name and digest of each trusted plugin, and what uses it, such as providers and webhooks. Empty if the
+    /// daemon runs whatever is in the plugin directory instead of tracking trusted versions.
     pub async fn trusted(&self) -> Result<Vec<(String, Digest, Vec<Message>)>, PluginsError> {
         if self.mode == TrustMode::Directory {
             return Ok(Vec::new());

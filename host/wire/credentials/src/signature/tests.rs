@@ -101,8 +101,9 @@ fn hmacs_match_the_examples_of_rfc_2202_and_4231() {
     );
 }
 
-/// Checks one published example of each kind of request signature in the plugin contract. An example is the credential
-/// with its prefix and suffix, the steps, and the result.
+/// Checks one published example of each kind of request signature that the plugin interface supports. Each example
+/// consists of the key (a credential with its prefix and suffix), the messages of the chained HMAC steps, and the
+/// expected signature.
 #[test]
 fn request_signatures_match_published_examples() {
     use Hash::{Sha1, Sha256};

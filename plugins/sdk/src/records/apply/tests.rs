@@ -21,7 +21,7 @@ struct List {
 }
 
 impl List {
-    /// Records a write, or returns the failure that is planned for it.
+    /// Records a write in this test stub. Returns an error if the test has arranged for this write to fail.
     fn note(&self, what: String) -> Result<(), Failure> {
         let before = self.writes.borrow().len();
         self.writes.borrow_mut().push(what);
@@ -197,7 +197,8 @@ fn failure_after_an_earlier_step_is_an_unknown_outcome() {
     let list = failing(1, Failure::Gone(error.clone()));
     assert_eq!(list.apply(vec![both()]), [Err(Error::UnknownOutcome(text.clone()))]);
 
-    // After a duplicate error, the read that checks the existing record fails too.
+    // In this case, the service reports that the record already exists, and the read that should verify the existing
+    // record then fails too.
     let list = List {
         last_read: Some(0),
         ..failing(1, Failure::Duplicate(Error::Conflict("there".to_owned())))

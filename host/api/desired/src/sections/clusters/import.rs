@@ -58,9 +58,9 @@ fn password(entry: &SectionEntry) -> Option<&str> {
     entry.secrets.get(PASSWORD).map(|it| it.expose_secret())
 }
 
-/// Whether the seed nodes of a cluster to import may be contacted. This needs all secrets, which a request that only
-/// previews changes may lack. It also needs the right to import the cluster, because the client can make the daemon
-/// connect to any address.
+/// Whether the daemon may contact the seed nodes of a cluster that is to be imported. The request must contain all
+/// secrets, which a preview may lack. The client must also have the right to import the cluster, because it could
+/// otherwise make the daemon connect to any address.
 pub(super) fn may_ask(context: &Context<'_>, change: &EntryChange) -> bool {
     change.missing_secrets().is_empty()
         && context.may(Scope::Shards, Verb::Write, Target::One(&change.name))

@@ -21,7 +21,8 @@ use crate::demo::web;
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long to wait for a name server before asking the next one.
 const DNS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The size limit of a page, in bytes. The page contains only the name of a site.
+/// The size limit, in bytes, of a web page that a demo client fetches. The page contains only the name of the site that
+/// served it.
 const MAX_PAGE: usize = 64;
 
 pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {

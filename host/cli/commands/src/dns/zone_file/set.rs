@@ -16,7 +16,7 @@ use crate::{ClientError, Session, input};
 /// The flags for replacing a zone's records with those in a file.
 #[derive(Debug, Args)]
 pub struct SetFlags {
-    /// Accept a file without records, which deletes all records of the old list from the zone
+    /// Accept a file without records, which deletes all of the zone's current desired records
     #[arg(long, requires = "file")]
     allow_empty: bool,
     /// Only check the file, and show what would be changed

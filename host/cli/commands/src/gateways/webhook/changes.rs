@@ -197,9 +197,9 @@ impl SetChange {
         {
             return Err(format!("{other} is desired already"));
         }
-        // Do not require an exact match for the TXT records that mark ownership, because external-dns computes their
-        // old state instead of reading it. It may update such a record that is missing, create one that already exists,
-        // or name the new owner in the old state.
+        // Do not require the stored TXT records that mark ownership to match what external-dns says they were, because
+        // external-dns computes their old state instead of reading it. It may update such a record that is missing,
+        // create one that already exists, or give an old state that already names the new owner.
         let is_repair = self.is_ownership
             && current.is_none_or(|set| self.after.matches(current) || self.before.is_claim(set));
         if is_repair || self.before.matches(current) {

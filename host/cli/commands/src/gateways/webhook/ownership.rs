@@ -14,8 +14,8 @@ const PREFIX: &str = "_line-";
 const READABLE: [&str; 5] = ["CT", "CU", "CMCC", "CNEdu", "OverSea"];
 const HERITAGE: &str = "heritage=external-dns";
 const OWNER: &str = "external-dns/owner=";
-/// The length of the nonce at the start of an ownership record that `--txt-encrypt-enabled` has encrypted, in base64
-/// characters.
+/// The length, in base64 characters, of the nonce at the start of an ownership TXT record that external-dns has
+/// encrypted (its option `--txt-encrypt-enabled`).
 const NONCE: usize = 16;
 
 /// The key under which Portolan stores an ownership TXT record of external-dns: on the line `default`, with the

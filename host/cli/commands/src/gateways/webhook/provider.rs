@@ -39,7 +39,8 @@ impl<D: Daemon> Provider<D> {
         while let Some((zone, answer)) = reads.next().await {
             let (records, _) = answer?;
             for (key, set) in &records.sets {
-                // List a delegated name only from the innermost zone, because changes to that name go there.
+                // If a name lies in several nested zones, list its records only from the innermost zone, because
+                // changes to that name are written there.
                 let is_innermost = zone_of(&key.name, &self.zones).is_ok_and(|it| it == zone);
                 if is_innermost && key.set_id.is_none() {
                     endpoints.push(Endpoint::new(key, set));

@@ -17,7 +17,8 @@ use crate::kv::requests::steps;
 use crate::kv::watch::Changes;
 use crate::{ClientError, Session};
 
-/// The suffix that turns the lock's key into its second key, which marks a running holder.
+/// A lock uses two keys. This suffix is appended to the lock's own key to form the second one, which marks that the
+/// lock's holder is still running.
 const HOLDER: &str = "/.holder";
 /// How often the lock's holder rereads the key although its watch has reported no change. A watch on a member that is
 /// cut off from the group stays silent.
@@ -30,8 +31,9 @@ pub(super) struct Claim<'a> {
     lease: LeaseId,
     /// The value stored in the lock's keys: the name of the program that holds it.
     value: &'a str,
-    /// False once a watch was denied, as it is to a role that may access only this key and not its prefix. Retrying
-    /// would add an audit entry each time.
+    /// Whether to try watching the lock's keys. Set to false once a watch request was denied, which happens if the
+    /// client's role may access only the lock's key and not the keys below it. Each further denied request would add an
+    /// audit entry.
     may_watch: Cell<bool>,
 }
 

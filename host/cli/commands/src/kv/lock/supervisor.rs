@@ -154,7 +154,8 @@ impl Family {
                     128 + signal as i32
                 }
                 Err(Errno::ECHILD) => return false,
-                // A real-time signal has ended a child, and `nix` has no name for it.
+                // The command was killed by a real-time signal. The `nix` crate cannot represent such signals, so
+                // waiting for the child has returned an error instead of its status.
                 Err(_) if !is_child(self.command) => 1,
                 Ok(_) | Err(_) => continue,
             };

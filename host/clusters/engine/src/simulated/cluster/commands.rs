@@ -76,7 +76,8 @@ impl State {
     }
 }
 
-/// The provisional id of a handshake, derived from the address. A real node draws this id at random.
+/// The provisional node id that a simulated node gives a peer during their handshake, derived from the peer's address.
+/// A real node picks this id at random.
 fn handshake_id(ip: IpAddr) -> HexId {
     HexId(BuildHasherDefault::<DefaultHasher>::new().hash_one(ip))
 }

@@ -31,7 +31,8 @@ struct Heartbeat {
     gossip: Vec<(HexId, IpAddr, bool)>,
 }
 
-/// A master's claim on its slots, under its epoch.
+/// A master's announcement that it owns a set of slots, with the configuration epoch that decides between competing
+/// announcements.
 struct Claim {
     id: HexId,
     shard: HexId,
@@ -53,7 +54,8 @@ impl NodeTable {
         }
     }
 
-    /// Finds a known claim with a higher epoch on some of the slots of `claim`.
+    /// Finds another known node that claims some of the slots in `claim` with a higher configuration epoch, and returns
+    /// that node's claim.
     fn outbidding(&self, claim: &Claim) -> Option<Claim> {
         let mut newer = self.nodes.iter().filter(|it| it.epoch > claim.epoch && it.id != claim.id);
         newer
@@ -196,7 +198,8 @@ impl Server {
         }
     }
 
-    /// Processes an `UPDATE` message, in which another node corrects an outdated claim.
+    /// Processes an `UPDATE` message of the cluster bus, in which another node corrects this node's outdated view of
+    /// who owns some slots.
     fn correct(&mut self, claim: &Claim) {
         let Some(index) = self.table.index_of(claim.id).filter(|index| *index > 0) else {
             return;
@@ -298,7 +301,8 @@ impl State {
         self.exchange(at, other);
     }
 
-    /// Exchanges a ping and a pong between two nodes, and corrects outdated claims in both directions.
+    /// Exchanges a gossip ping and pong between two simulated nodes. If either node claims slots that the other knows
+    /// to have a newer owner, the other corrects it.
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
         let followed = [one, other].map(|at| (at, self.servers[at].table.me().master));
         for (from, to) in [(one, other), (other, one)] {

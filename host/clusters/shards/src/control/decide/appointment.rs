@@ -1,9 +1,9 @@
 //! Reverts a failover in a replica set if the chosen replica does not become the master. That is safe, because no
 //! client was sent to that replica and no other node was told to follow it. The next probe rounds try another replica.
 //!
-//! In the cluster mode of Redis and Valkey, a failover is also reverted if a late takeover would destroy data: the
-//! successor was restarted, or the successor is down and the old master serves clients again. Whether a restarted old
-//! master has new writes is checked at the takeover itself: see `Pushed::MasterIsBack`.
+//! In the cluster mode of Redis and Valkey, a failover is also reverted if completing it late would destroy data. That
+//! is so if the chosen replica was restarted, or if it is down and the old master serves clients again. Whether a
+//! restarted old master has new writes is checked when the replica is promoted: see `Pushed::MasterIsBack`.
 
 use portolan_engine::{NodeError, Role};
 use portolan_types::{ToMessage as _, message};
@@ -13,8 +13,8 @@ use crate::events::EventKind;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// For how many probes a replica that was chosen in a failover may fail to take over before the leader gives up on it.
-/// A lower `failover_after` shortens this.
+/// After a replica is chosen in a failover, the leader waits this many probes for it to become the master before giving
+/// up on it. A lower `failover_after` shortens the wait.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -36,8 +36,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    // Revert the failover only if there is another replica to try. A revert is risky: the chosen replica reconnects to
-    // the old master's address, and would copy any server that runs there.
+    // The replica chosen as the new master has not taken over. Revert the failover only if there is another replica to
+    // try, because a revert is risky: the chosen replica reconnects to the old master's address, and would copy the
+    // data of whatever server runs there.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {

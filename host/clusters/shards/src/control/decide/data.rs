@@ -30,8 +30,8 @@ enum DataFinding {
     CaughtUp,
     /// The node has lost all its data and starts empty.
     Fresh,
-    /// The node had writes that its master lacks, and has since lost part of its data. It still needs a full copy,
-    /// because it may have kept those writes.
+    /// The node had writes that its master lacks, and has since lost part of its data. It still needs a full
+    /// resynchronisation from the master, because those writes may be in the part that it kept.
     Shortened,
     /// The node had writes that its master lacks, and has since replaced its data with a copy of the master's.
     Copied,
@@ -145,8 +145,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
 }
 
 /// Whether a newly added Kvrocks replica, not yet marked as synced, received more writes from its dead master than any
-/// synced replica did. It is then the best one to promote. It does not count if the replica's sequence number was
-/// already higher from the start.
+/// synced replica did. It is then the best one to promote. Returns false if the replica's sequence number was already
+/// higher than theirs at the previous probe.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -192,7 +192,8 @@ pub(crate) fn note_versions(cluster: &mut Cluster, seen: &[ProbeResult]) {
     }
 }
 
-/// Whether a node that had writes which its master lacks has since had its data replaced.
+/// Whether a node that had writes which its master lacks has since lost them, because its data was flushed or
+/// overwritten by a full copy.
 pub(super) fn was_replaced(node: &Node, probe: &Probe) -> bool {
     node.needs_resync && probe.sequence < node.strayed_at
 }
@@ -234,8 +235,8 @@ fn finding(
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
         return is_copy.then_some(DataFinding::Copied);
     }
-    // A lower offset counts as a loss only on Kvrocks. A Redis or Valkey replica restarts its offset at 0 after loading
-    // an append-only file.
+    // A replication offset that has decreased counts as data loss only on Kvrocks. A Redis or Valkey replica restarts
+    // its offset at 0 after loading an append-only file.
     let is_apart = node.role == Role::Slave && !probe.is_linked && probe.lineage.is_none();
     if node.has_synced && goes_back && is_apart {
         return Some(DataFinding::WentBack);

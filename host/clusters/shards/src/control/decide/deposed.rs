@@ -13,8 +13,8 @@ use crate::events::{unknown_amount, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// Notes on a master that is being replaced that its successor has its writes only up to sequence number `shared`. Any
-/// later writes can then be reported as lost.
+/// When a master is replaced, records that its successor has received its writes only up to the sequence number
+/// `shared`. Any later writes of the old master can then be reported as lost.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -31,15 +31,16 @@ pub(super) fn expect(
     }
 }
 
-/// Whether the replica that replaces a master had not taken over yet when it was probed. Until it does, it may receive
-/// more writes from the old master.
+/// Whether the replica chosen as a shard's new master had not taken over yet when it was probed. Until it takes over,
+/// it may receive more writes from the old master.
 pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     let is_replica = matches!(shard.master(), Some((_, Ok(probe))) if probe.role == Role::Slave);
     inputs.cluster.uses_gossip() && is_replica
 }
 
 /// Reports the writes that former masters accepted after a failover and lost when they became replicas. Each loss is
-/// reported once, because `data::decide` clears the node's record of it (`shared_up_to`) in the same round.
+/// reported only once, because it is computed from the node's `shared_up_to`, which `data::decide` clears in the same
+/// probe round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;

@@ -212,9 +212,9 @@ fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     ))
 }
 
-/// Returns the number of nodes and how many of them are down, for safe mode, which suspends failovers when too many are
-/// down. Drained nodes are not counted. Nor are the nodes at the master's site if none of them answers, because the
-/// voters decide whether that site is lost.
+/// Returns the number of nodes and how many of them are down. Safe mode uses this to suspend failovers when too many
+/// nodes are down. Drained nodes are not counted. If no node at the master's site answers, that site's nodes are not
+/// counted either, because the Raft voters decide separately whether the site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
     let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));
@@ -295,8 +295,8 @@ pub(super) fn master_had<'a>(
     known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
-/// Describes how much data a failover loses, given the old master's last known sequence number `had`. Returns the end
-/// of the failover message and, if writes are lost, the event that counts them.
+/// Describes how much data a failover loses, given the old master's last known sequence number `had`. Returns the
+/// closing words for the failover event's message and, if writes are lost, a separate event that counts them.
 pub(crate) fn given_up(
     kind: EngineKind,
     index: usize,

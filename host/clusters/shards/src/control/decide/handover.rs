@@ -42,8 +42,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Makes the successor of a handover the master, if the old master is fenced and the successor has all of its writes.
-/// Returns the event.
+/// Completes a planned change of master: makes the chosen replica the master, if the old master's writes are blocked
+/// and the replica has all of them. Returns the event that reports the change.
 pub(crate) fn complete_handover(
     cluster: &mut Cluster,
     index: usize,

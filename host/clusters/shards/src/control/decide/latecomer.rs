@@ -11,12 +11,12 @@ use crate::events::recounted_strays;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// For how many probes a stopped replica waits for its log to be compared with its master's. After that it gets a full
-/// copy instead.
+/// A replica whose replication was stopped waits this many probes for its log to be compared with its master's. After
+/// that it gets a full copy of the master's data instead.
 const PATIENCE: u32 = 20;
 
-/// Schedules a comparison with the restarted master's log for each replica that has not had one yet. `known` is the
-/// master's last known sequence number before the restart.
+/// After a master's restart, schedules a comparison of each replica's log with the master's log, unless that replica
+/// has been compared already. `known` is the master's last known sequence number before the restart.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -46,7 +46,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
         if !is_moot && compared.is_none() {
-            // If the replica answers but the log comparison keeps failing, only a full copy is safe.
+            // If the replica answers but comparing its log with the master's keeps failing, only a full
+            // resynchronisation from the master is safe.
             let has_waited = inputs.health.apart(&node.id) >= PATIENCE;
             if seen.as_ref().is_ok_and(|it| it.is_linked || has_waited) {
                 plan.cluster.change_node(&node.id, Node::require_resync);

@@ -20,8 +20,8 @@ const HEARD: Duration = Duration::from_secs(30);
 /// master accepts connections. An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so
 /// pings come later on a busy machine, for example during a long script.
 const SILENT_S: u64 = 6;
-/// For how many seconds after its last contact a Kvrocks replica is taken as evidence that its master is alive, if the
-/// master accepts no connection. Such a master is not merely busy.
+/// If a Kvrocks master accepts no connection, a replica's last contact with it counts as evidence that it is alive for
+/// only this many seconds. A master that is merely busy would still accept connections.
 const UNREACHABLE_S: u64 = 3;
 /// For how many seconds after its last contact a Redis or Valkey replica is taken as evidence that its master is alive.
 /// These masters ping too rarely, so only a stream of writes shows that they are alive.
@@ -90,8 +90,8 @@ fn may_be_stalled(
 ) -> Option<Message> {
     let evidence = inputs.evidence(shard);
     let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
-    // Fail over at once if a replica has marked the master as failed, but Portolan has disabled that replica's own
-    // failover for the duration of a slot migration.
+    // Fail over at once if a replica has marked the master as failed but cannot start an election itself, because
+    // Portolan has disabled its automatic failover during a slot migration.
     let is_election_due = shard.answering().any(|(replica, _)| {
         let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
         replica.is_kept_from_elections

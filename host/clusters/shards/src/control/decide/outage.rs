@@ -35,8 +35,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Adjusts `min-replicas-to-write` for the masters of a sharded cluster. A change bumps the topology version, because
-/// masters receive that setting with each new version.
+/// Adjusts `min-replicas-to-write` for the masters of a sharded cluster. A change increments the topology version,
+/// because the setting is sent to the masters only as part of a new topology version.
 fn fit_fences(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let (before, cluster) = (inputs.cluster, &mut plan.cluster);
     let is_lifted = before.min_replicas == Some(0)
@@ -75,8 +75,8 @@ fn outage(
 fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, probe: &Probe) -> bool {
     let (health, was_out) = (inputs.health, node.outage.is_some());
     if !probe.is_linked {
-        // While the master is down, do not count a replica as behind: no replica is linked then, and readers have
-        // nowhere better to go.
+        // While the master is down, do not count a replica as lagging: no replica is connected to the master then, so
+        // clients have no better replica to read from.
         let has_lost = health.sequence_before(&node.id) > Some(probe.sequence);
         let is_master = probe.role == Role::Master && !shard.shard.has_handed_over(node);
         return was_out || has_lost || is_master || health.apart(&node.id) >= APART;
@@ -85,7 +85,8 @@ fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, prob
     else {
         return was_out;
     };
-    // The two probes are not simultaneous, so the replica is compared with the master's previous probe.
+    // The master and the replica are not probed at the same instant, so compare the replica's sequence number with the
+    // one from the master's previous probe.
     let goal = health.sequence_before(&master.id).unwrap_or(u64::MAX).min(theirs.sequence);
     let limit =
         inputs.cluster.settings.replica_max_lag.unwrap_or_default().of(inputs.cluster.engine);

@@ -140,8 +140,8 @@ impl Patient<'_> {
             }
             (Restraint::Hold, Err(_)) => (!holds.held.contains(id)).then_some(Repair::Hold),
             (Restraint::Withhold, Ok(probe)) => {
-                // The master must withhold full copies while a replica is down: that replica cannot be told to stop
-                // replicating, and asks for a copy as soon as it starts.
+                // The master must refuse full resyncs while a replica is down. A replica that is down cannot be told to
+                // stop replicating, and it asks for a full resync as soon as it starts.
                 let is_needed =
                     self.shard.replicas().any(|(it, seen)| it.has_synced && seen.is_err());
                 let lacks_it =

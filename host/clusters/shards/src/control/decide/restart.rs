@@ -27,8 +27,9 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// A replica's lead of this many log entries or more over its restarted master is not reported as lost writes. Such a
-/// lead is filler that Portolan writes to a Kvrocks replica to force a full copy.
+/// If a replica is at least this many log entries ahead of its restarted master, the difference is not reported as lost
+/// writes. So large a difference comes from the filler entries that Portolan writes to a Kvrocks replica to force a
+/// full resync.
 const PADDING: u64 = 50_000;
 
 /// The leader's decision about a restarted master that may have lost data. The first variant that applies is chosen.
@@ -59,7 +60,7 @@ struct Restart<'a> {
     lost: Option<Amount>,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
-    /// The replicas that prove that the master lost data in its restart, because they still have it. They cannot be
+    /// The replicas that still have data which the master lost in its restart, and so prove the loss. They cannot be
     /// promoted, because their data has since been mixed with other writes.
     witnesses: Vec<ReplicaAhead<'a>>,
 }
@@ -163,8 +164,9 @@ impl<'a> Restart<'a> {
             })
             .filter_map(replica_ahead)
             .partition(|it| it.probe.is_linked);
-        // A replica that is marked for a full copy cannot be promoted. But if it has writes that came from this master
-        // before its restart, it proves that the master has lost them.
+        // A replica that is marked as needing a full resync cannot be promoted. But if it is ahead of the master with
+        // writes that it got from that master before the master's restart, that proves that the master has lost those
+        // writes.
         let is_news = lost.is_some() || shard.shard.loss.is_none();
         let strayed = shard.answering().filter(|(node, _)| {
             is_news && node.needs_resync && has_its_writes(inputs, shard, node)
@@ -204,16 +206,16 @@ impl<'a> Restart<'a> {
         }
     }
 
-    /// The stored size of the master's data loss, if a replica still had the lost data when it was stored. Measuring
-    /// again could give too little, because the master's new writes fill the gap.
+    /// The size of the master's data loss as it was stored earlier, while a replica still had the lost data. Measuring
+    /// the loss again could underestimate it, because the master's new writes reduce the difference.
     fn earlier_loss(&self) -> Option<Amount> {
         let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
         Some((loss.count, loss.unit))
     }
 
-    /// Finds a replica that is down, may still have the data that the master lost, and will not overwrite it by copying
-    /// the master when it returns. A Redis or Valkey master prevents that copy by refusing full resyncs. A Kvrocks
-    /// replica must have had its replication stopped before it went down.
+    /// Finds a replica that is down, may still have the data that the master lost, and will not lose that data by
+    /// resyncing from the master when it returns. With Redis or Valkey, the master prevents this by refusing full
+    /// resyncs. With Kvrocks, the replica's replication must have been stopped before it went down.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {
@@ -310,8 +312,8 @@ pub(in crate::control) fn awaits_replica(
         |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
     shard.replicas().any(|(node, seen)| match seen {
         _ if node.needs_resync => false,
-        // Postpone the check of the master for a replica whose replication is paused, that is ahead of the master, and
-        // that has missed the last failover. It must get the current topology first.
+        // A replica whose replication is paused may be ahead of the restarted master and have missed the last failover.
+        // Postpone checking the master for data loss until such a replica has the current topology.
         Ok(probe)
             if probe.is_held && probe.sequence > master.sequence && has_missed_failover(probe) =>
         {

@@ -25,9 +25,10 @@ pub(super) enum NodeState {
     TakingOver,
     /// A restarted master that is about to be compared with its replicas.
     Unproven,
-    /// A restarted master that waits for a replica, which may have more data.
+    /// A restarted master that cannot be trusted until a certain replica answers, because that replica may have more
+    /// data.
     Suspect,
-    /// A master that stays although it has lost data, until an operator decides.
+    /// A master that has lost data, but keeps the master role until an operator decides what to do.
     Diminished,
 
     /// A replica that may replicate freely, because its master's data is trusted. This is the normal state of a
@@ -41,11 +42,11 @@ pub(super) enum NodeState {
     Waiting,
     /// A former master that still reports the master role.
     Deposed,
-    /// A replica whose data only a full copy can mend.
+    /// A replica whose data differs from its master's in a way that only a full resync can repair.
     NeedsCopy,
 }
 
-/// Whether replicas may copy a master.
+/// Whether a master is known to still have its shard's data, which decides whether replicas may copy from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MasterData {
     /// The master has the shard's data.
@@ -74,7 +75,7 @@ impl MasterData {
             (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Self::InDoubt,
             (Err(_), Some(votes)) if votes.is_majority() => Self::InDoubt,
             (Err(_), _) if evidence.has_ended => Self::InDoubt,
-            // A master that is suspected of a restart stays in doubt even if other voters reach it: they may have
+            // If the master may have restarted, its data is not trusted even when other voters reach it. They may have
             // reached a new process, whose data nobody has checked.
             (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Self::Elsewhere,
             _ => Self::Unknown,

@@ -106,7 +106,8 @@ impl Leader {
         (0..count).map(|_| self.round(seen)).reduce(|_, last| last).unwrap()
     }
 
-    /// The port of the first shard's master: 1 at the beginning.
+    /// The port of the first shard's current master, which identifies that node in the tests. When a test starts, the
+    /// master is the node on port 1.
     fn master(&self) -> u16 {
         self.cluster.shards[0].master().unwrap().addr.port()
     }

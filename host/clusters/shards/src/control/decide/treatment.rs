@@ -20,7 +20,7 @@ use super::state::NodeState;
 pub(super) enum Restraint {
     /// The replica does not connect to its master.
     Hold,
-    /// The master sends no full copy.
+    /// The master refuses to send a full copy of its data to replicas.
     Withhold,
     /// The master takes no writes.
     Fence,

@@ -64,8 +64,8 @@ fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     Some(node.addr.clone())
 }
 
-/// Clears two warnings of a watch-only shard once they are resolved: a data loss that an operator has accepted, and the
-/// `needs_resync` flag of a Redis or Valkey replica that has had a full copy.
+/// Clears two warnings of a shard that Portolan only watches, once they are resolved: a data loss that an operator has
+/// accepted, and the `needs_resync` flag of a Redis or Valkey replica that has since received a full copy.
 fn forget_mended(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(_))) = shard.master() else {
         return;

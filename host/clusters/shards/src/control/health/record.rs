@@ -45,7 +45,8 @@ impl ProbeHistory {
         }
     }
 
-    /// Records the probes of a round that began at `now`. `excused` nodes are silent because Portolan keeps them busy.
+    /// Records the results of a probe round that began at `now`. `excused` selects the nodes that may fail to answer
+    /// only because Portolan itself is keeping them busy.
     pub(in crate::control) fn record_probes(
         &mut self,
         cluster: &Cluster,
@@ -98,7 +99,8 @@ impl ProbeHistory {
         match seen {
             Err(error) if error.is_absence() || node.role == Role::Master && error.is_stuck() => {
                 health.misses.note(true, self.now, spacing);
-                // A silent node may answer again, but a node whose address another server has taken is down at once.
+                // A node that does not answer may recover, so it is marked down only after several missed probes. If a
+                // different server answers at its address, it is marked down at once.
                 let is_certain = matches!(error, NodeError::Stranger(_));
                 if (is_certain || health.misses.count >= failover_after) && !health.is_down {
                     health.is_down = true;
@@ -184,8 +186,8 @@ impl ProbeHistory {
             && self.was_replica(&node.id)
             && self.is_trusted(&node.id, probe)
             && !shard.shard.has_handed_over(old);
-        // A new replication id normally shows a full copy. That does not hold for a replica that forgot its replication
-        // position in a restart, so report nothing for it.
+        // A new replication id normally shows that the replica has made a full copy of its master. A replica that
+        // forgot its replication position in a restart is an exception, so report no data loss for it.
         if known.sequence <= 1 || self.of(&node.id, |it| it.has_restored_position) {
             return None;
         }
@@ -206,8 +208,8 @@ impl ProbeHistory {
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
         let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
-        // A master that was restarted between being added and its first probe must be checked too, so record the
-        // process that was added as the trusted one.
+        // A master may restart after it is added to the cluster and before its first probe, and its data must then be
+        // checked too. So record the server process that ran when the master was added as the trusted one.
         if node.role == Role::Master
             && shard.replaced.is_none()
             && self.reading(&node.id).is_none()

@@ -106,8 +106,8 @@ impl Migrator<'_> {
         (next, ids.zip(reached).collect())
     }
 
-    /// The reason to wait if the process of the migration's target master has exited since it received the keys. The
-    /// last keys may be neither on its disk nor on a replica.
+    /// Returns a reason to make a slot migration wait, if its target master's process has exited since it received the
+    /// keys. The last keys may then be neither on that master's disk nor on a replica.
     async fn may_have_lost_import(
         &self,
         cluster: &Cluster,

@@ -108,8 +108,8 @@ impl Migrator<'_> {
         if let Err(error) = self.close_leftovers(cluster, job, target).await {
             return NextStep::Postpone(error.to_message());
         }
-        // First restore the MIGRATING and IMPORTING states of half-moved slots, so that no key overwrites its copy that
-        // has already moved.
+        // First restore the MIGRATING and IMPORTING states of half-moved slots, so that a key on the source node cannot
+        // overwrite the copy that has already moved to the target node.
         let reopened = door.reopen(&ends.transfer).await;
         let next = match job.state {
             _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
@@ -138,8 +138,8 @@ impl Migrator<'_> {
         // If slots move one by one, those that moved before the failure stay where they are.
         let has_failed = matches!(next, NextStep::Retry(_) | NextStep::GiveUp(_));
         if has_failed && cluster.uses_gossip() {
-            // Ignore a failure to close the slots: a slot that stays MIGRATING or IMPORTING is reported as a problem
-            // elsewhere.
+            // Ignore a failure to clear the slots' migration marks: a slot that stays MIGRATING or IMPORTING is
+            // reported as a problem elsewhere.
             let _ = door.close_untouched(&ends.transfer).await;
             let moved = moved(engine, &ends.transfer).await;
             if let Ok(slots) = moved
@@ -155,8 +155,9 @@ impl Migrator<'_> {
         {
             return NextStep::Wait(reason);
         }
-        // A Kvrocks master refuses writes to the slots that it sent last, even if the migration failed. Move another
-        // slot away and back so that it forgets them, even if no further attempt follows.
+        // A Kvrocks master refuses writes to the slots of its latest outgoing migration, even if that migration failed.
+        // Migrate another slot away and back so that the master accepts those writes again, even if the failed
+        // migration is not retried.
         if let NextStep::Retry(reason) = &next
             && job.state == JobState::Running
             && !cluster.uses_gossip()
@@ -309,8 +310,8 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // The master of the shard that contains the node `holder` already serves the slots. Record that shard
-                // as their owner, so that the migration continues from there.
+                // The migration's slots are already served by the master of the shard that contains the node `holder`.
+                // Record that shard as the owner of the slots, so that the migration continues from that shard.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
@@ -411,8 +412,9 @@ impl Migrator<'_> {
 
     /// Whether the keys that the node `holder` has received are on the current master of the target shard.
     ///
-    /// That is so if `holder` was the master when the keys arrived, because it replicated them to any successor. It is
-    /// not so if `holder` had already been replaced, or has restarted since.
+    /// The keys are there if `holder` was the master when they arrived, because it has replicated them to any
+    /// successor. They do not count as there if `holder` had already been replaced as master by then, or has restarted
+    /// since.
     async fn is_at_target(
         &self,
         cluster: &Cluster,
@@ -485,8 +487,8 @@ impl Migrator<'_> {
         let engine = self.nodes.engine(cluster);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
-            // The last step checks that the target accepts writes to the slots. Skip it if the target is unreachable: a
-            // Kvrocks ban on such writes does not survive a restart.
+            // The last step of a migration checks that the target master does not forbid writes to the migrated slots.
+            // Skip the check if the target is unreachable, because Kvrocks forgets that prohibition when it restarts.
             Ok(None) | Err(NodeError::Unreachable(_)) => done,
             Err(error) => NextStep::Wait(message!("{addr} {error}", addr = access.addr)),
         }

@@ -50,7 +50,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// The reason to wait if the master of a shard serves no client yet, as in the first seconds of a new shard.
+    /// If the shard's master does not serve clients yet, as in the first seconds of a new shard, returns a message that
+    /// explains why the migration must wait.
     pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| cluster.uses_gossip())?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
@@ -80,9 +81,10 @@ impl Migrator<'_> {
         Ok(())
     }
 
-    /// Bars the source's replicas from the cluster's own elections during a migration. An elected replica would serve a
-    /// half-moved slot as if it had all keys, whereas Portolan restores the slot's MIGRATING state when it promotes a
-    /// replica. The bar is lifted when the replicas get a topology after the migration.
+    /// Keeps the replicas of a migration's source out of the cluster's own failover elections during the migration. A
+    /// replica elected that way would serve a half-moved slot as if it had all keys, whereas Portolan restores the
+    /// slot's MIGRATING state when it promotes a replica. The replicas may take part again once they get a topology
+    /// after the migration.
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
@@ -146,8 +148,9 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
-            // Do not count lost writes until the leader has checked the restarted target master. If it came back empty,
-            // it may yet be replaced by a replica whose sequence number shows those writes.
+            // Do not count the writes that the migration's target master has lost until the leader has checked it after
+            // its restart. If it came back empty, it may yet be replaced by a replica whose sequence number shows that
+            // it still has those writes.
             if is.sequence <= was.sequence
                 && is.process != was.process
                 && self.unchecked(cluster, to).await.is_some()

@@ -19,12 +19,13 @@ use crate::events::{EventKind, NewEvent};
 use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Node};
 
-/// How long to wait for a migration's target to say whether the slots have arrived. Meanwhile a restarted or replaced
-/// source gets no topology, so that both cannot serve the slots.
+/// How long to wait for a slot migration's target to say whether the slots have arrived. Meanwhile a restarted or
+/// replaced source node is sent no topology, so that source and target never both serve the slots.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Migrator<'_> {
-    /// The reason to wait, if any, before a migration attempt counts as failed and the source gets its slots back.
+    /// Why a slot migration attempt must not count as failed yet, if there is such a reason. Once it counts as failed,
+    /// the source shard gets its slots back.
     pub(super) async fn unsettled(
         &self,
         cluster: &Cluster,
@@ -136,8 +137,8 @@ impl Migrator<'_> {
         may_be_replica.then_some(&sender.id)
     }
 
-    /// Lets masters that were the source of a migration save their topology to disk again, once they have the current
-    /// one. Returns whether the cluster has changed.
+    /// A master stops saving its topology to disk while it is the source of a migration. This turns saving back on for
+    /// each such master once it has the current topology. Returns whether the stored cluster has changed.
     pub(super) async fn restore_persistence(
         &self,
         stored: &Stored<Cluster>,

@@ -12,8 +12,8 @@ use portolan_types::{Message, message};
 use crate::migration::Job;
 use crate::model::{Cluster, ShardTraits};
 
-/// A round trip of one slot to another shard. A Kvrocks node refuses writes to the slots that it sent away last, and
-/// sending another slot ends that ban.
+/// A migration of one slot to another shard and back. A Kvrocks node refuses writes to the slots that it most recently
+/// migrated away, even once it owns them again. Migrating a different slot away makes them writable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) slot: SlotRange,

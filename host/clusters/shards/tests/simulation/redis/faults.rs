@@ -19,7 +19,8 @@ use super::{audit, clients, recovery};
 use crate::stage::{CLUSTER, NAMESPACE};
 
 const STEPS: usize = 14;
-/// How many slots a migration moves at most, on each side of a client's slot.
+/// A simulated migration moves a slot that a test client uses, and at most this many neighbouring slots on each side of
+/// it.
 const MOST_NEIGHBOURS: u16 = 12;
 
 /// A fault that lasts until it is repaired.
@@ -57,8 +58,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng, has_strange
     stage.trace.note("all faults are mended");
     sleep(up_to_ms(&mut driver.random, 3_000)).await;
     drop(clients);
-    // Check the foreign server before the recovery: harm to it is the first thing to report, and the operator's actions
-    // could add to it.
+    // Check that the foreign server (one outside the cluster) is unharmed before the recovery phase. Such harm should
+    // be reported first, and the simulated operator's repairs could add to it.
     let check_stranger =
         || driver.stranger.iter().for_each(|it| stage.trace.check(it.check(stage)));
     check_stranger();
@@ -173,8 +174,8 @@ impl Driver<'_> {
         let (server, world) = (one_of(&mut self.random, &servers), &self.stage.world);
         let fault = self.faults.remove(&server);
         if let Some(Fault::Displaced(ip)) = fault {
-            // To end the fault, bring the displaced node back. If nodes use host names, it gets a new IP address, so
-            // the foreign server that took its old one need not move.
+            // To end the fault, bring back the node whose IP address a foreign server has taken. If nodes use host
+            // names, the node gets a new IP address, so the foreign server can stay where it is.
             let back_to = (!self.stage.layout.is_named).then_some(ip);
             self.stranger
                 .iter()

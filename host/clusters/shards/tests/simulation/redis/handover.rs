@@ -61,8 +61,9 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-/// The master restarts with all its data just as its failover is stored. The takeover is delayed until that master has
-/// accepted writes, either because the master stalls or because the leader dies.
+/// Tests a master that restarts with all its data just after Portolan has stored the decision to replace it. The
+/// replica's takeover is delayed, by a stall of that master or by the leader's death, until the restarted master has
+/// accepted writes.
 async fn return_whole(stage: &Arc<RedisStage>, mut random: StdRng) {
     stage.create(&mut random).await;
     let clients = clients::start(stage, &mut random);
@@ -107,7 +108,7 @@ fn failing(
     let fails = |seed: &u64| {
         simulate(async {
             let mut random = StdRng::seed_from_u64(*seed);
-            // Use the layout of the Sentinel scenario, because it has one shard.
+            // Use the same cluster layout as the Sentinel test scenario, because that layout has only one shard.
             let mut layout = Layout::choose(Release::Redis7, Scenario::Sentinels, &mut random);
             layout.per_shard = 2;
             adjust(&mut layout);

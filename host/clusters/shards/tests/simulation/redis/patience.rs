@@ -1,4 +1,5 @@
-//! With default settings, a stall of less than 10 s and a cut of less than 5 s cause no failover and lose no write.
+//! Tests that, with default settings, a server stall of less than 10 s and a network outage of less than 5 s cause no
+//! failover and lose no write.
 
 use std::sync::Arc;
 use std::time::Duration;

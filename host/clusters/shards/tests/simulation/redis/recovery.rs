@@ -112,8 +112,9 @@ fn is_whole(stage: &RedisStage) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that a node has its stored role, is connected to `master` if it is a replica, and has no setting left over
-/// from Portolan's blocks. The error completes a sentence that starts with the node's name.
+/// Checks that a node has its stored role, is connected to `master` if it is a replica, and has no leftover setting
+/// with which Portolan blocked its writes or replication. The error completes a sentence that starts with the node's
+/// name.
 fn is_in_place(
     stage: &RedisStage,
     cluster: &Cluster,

@@ -29,7 +29,7 @@ pub(super) async fn echo(address: IpAddr) -> Result<(), ProbeFailure> {
     socket.send(&request(address, &token)).await.map_err(|error| unreachable(address, &error))?;
     let mut buffer = [0; BUFFER];
     loop {
-        // An error that arrives here is an ICMP message from a router or the host.
+        // A receive error on this socket means that a router or the probed host has replied with an ICMP error message.
         let length =
             socket.recv(&mut buffer).await.map_err(|error| ProbeFailure::Silent(words(&error)))?;
         if is_reply(address, &buffer[..length], &token) {

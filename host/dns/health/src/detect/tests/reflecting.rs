@@ -1,4 +1,4 @@
-//! Tests of address detection by name servers on loopback.
+//! Tests of detecting the public IP address by asking name servers, which run on loopback here.
 
 use std::net::SocketAddr;
 

@@ -84,8 +84,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// Returns the pre-evacuation assignment of the ISP line, to be saved in its new assignment `owner`. The saved
-    /// assignment is restored when the site evacuation ends.
+    /// Returns which sites served the ISP line before a site was evacuated. The caller saves this in `owner`, the
+    /// line's new assignment to sites, so that the old assignment can be restored when the evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -116,9 +116,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // Count the end of the evacuation as a move, so that the policy plugin cannot move the ISP line for `hold_ms`.
-        // The plugin's latest choice was made during the evacuation, and would take the line from the restored site
-        // again.
+        // Count the end of the evacuation as a move of the ISP line, so that the policy plugin cannot move the line
+        // again for `hold_ms`. The plugin's latest proposal dates from the evacuation, and would take the line away
+        // from the site that has just returned.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

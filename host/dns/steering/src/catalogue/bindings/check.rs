@@ -17,7 +17,7 @@ use crate::connections::ProviderCalls;
 pub struct AccountZones {
     /// The bound zones that the account has.
     pub served: Vec<ZoneName>,
-    /// The bound zones that the account does not have.
+    /// The zones that are assigned to this provider in Portolan, but that the provider's account does not have.
     pub missing: Vec<ZoneName>,
     /// The account's zones that are not bound to this provider.
     pub others: BTreeSet<ZoneName>,

@@ -12,7 +12,8 @@ use super::BindingSpec;
 /// The placeholder for a credential's value in responses. In a request it means "keep the stored value".
 pub(super) const SET: &str = "set";
 
-/// Seals the credentials of a request, and keeps the stored ones where the request says so.
+/// Encrypts the credentials that a request gives. A stored credential is kept if the request gives the placeholder
+/// `set` for it, or leaves out the credentials altogether.
 pub(super) fn seal_credentials(
     store: &SteeringStore,
     name: &BindingName,
@@ -63,7 +64,7 @@ pub(super) fn seal_credentials(
             .collect()
 }
 
-/// Seals the proxy login of a request, or keeps the stored login if the request says `set`.
+/// Encrypts the proxy login that a request gives, or keeps the stored login if the request gives the placeholder `set`.
 pub(super) fn seal_proxy_login(
     store: &SteeringStore,
     name: &BindingName,
@@ -75,8 +76,8 @@ pub(super) fn seal_proxy_login(
     seal_or_keep(store, name, secret, spec.proxy_login.as_ref(), stored)
 }
 
-/// Seals the client key of a request, or keeps the stored key if the request says `set`. Like a credential, a stored
-/// key does not pass to another plugin.
+/// Encrypts the TLS client key that a request gives, or keeps the stored key if the request gives the placeholder
+/// `set`. As with credentials, the stored key is not kept if the provider is switched to another plugin.
 pub(super) fn seal_client_key(
     store: &SteeringStore,
     name: &BindingName,

@@ -65,8 +65,9 @@ pub(super) async fn claim_zone(
     let holders = serves.iter().flat_map(Serves::holders).cloned();
     let after = Serves::new(holders.chain([joining]));
     let txn = crate::changes::begin_history(store, txn, zone);
-    // Delete the zone status that an earlier provider left under the same copy number. It would show the new provider
-    // as in sync before it has been read.
+    // Each provider of a zone has a number, which is part of the key of its stored status. Delete any status that an
+    // earlier provider left under the same number: it would show the new provider as in sync before its records have
+    // been read.
     let txn = txn.delete(Space::Steering, keys::status(&copy));
     Ok(write_serves(txn, key, revision, after))
 }

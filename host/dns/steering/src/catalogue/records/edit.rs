@@ -1,8 +1,9 @@
 //! Writes edits of a zone's desired record sets. Every such change goes through [`Records::attempt`].
 //!
-//! A write guards the documents of the names that it changes. It also rewrites the zone's own document, whose revision
-//! is the zone's `ETag`, but guards that document only if the request covers the whole zone. So edits of different
-//! names never conflict.
+//! The record sets of each domain name are one stored document, and a write succeeds only if the documents that it
+//! changes are still at the revisions it read. A write also rewrites the zone's own document, whose revision is the
+//! zone's `ETag`, but checks that revision only if the request covers the whole zone. So edits of different names never
+//! conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 

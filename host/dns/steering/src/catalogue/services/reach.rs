@@ -9,9 +9,9 @@ use portolan_types::message;
 use super::Services;
 
 impl Services {
-    /// Returns a field of the service, if any, that only a role with access to all zones may set. `before` is the
-    /// stored service. The caller must have read it linearizably, which also brings the local replica up to date for
-    /// reading the sites here.
+    /// Returns a field of the service, if any, whose effects reach outside its DNS zone, so that only a role with
+    /// access to all zones may set it. `before` is the stored service. The caller must have read it linearizably,
+    /// because that read also updates this member's copy of the store, from which the sites are read here.
     pub async fn beyond_its_zone(
         &self,
         service: &Service,

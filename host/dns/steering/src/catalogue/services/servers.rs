@@ -71,8 +71,8 @@ impl Services {
         found.sort_by_key(|(serves, ..)| !serves);
         let servers = found.into_iter().take(LISTED).map(|(serves, site, address, health)| {
             let own = targets::of_service_at(service, site, address).map(|it| it.id());
-            // Show only the failure of the service's own check: a role that is limited to zones must not learn how a
-            // site is checked.
+            // Show a failure only if it comes from the service's own health check, not from the site's: a client whose
+            // role is limited to certain zones must not learn how a site is checked.
             let failure = own.as_ref().and_then(|it| self.health.last_result(it)?.err());
             let id = own.or_else(|| targets::of_site_at(site, Some(address)).map(|it| it.id()));
             let measured = id

@@ -19,7 +19,8 @@ use portolan_types::message;
 use super::details::of_records::{from_facts, from_value, to_value};
 use super::{nonsense, reading, writing};
 
-/// Connects a binding to its plugin. `None` if the plugin does not implement the WIT world `records-provider`.
+/// Creates the DNS provider for an account from its plugin. `None` if the plugin does not implement the WIT world
+/// `records-provider`.
 pub(super) fn connect(
     plugin: &Plugin,
     grants: &Arc<Grants>,

@@ -179,8 +179,8 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
     assert!(regular.len() > 60 * ZONES * per_read as usize, "{}", regular.len());
     for rate in &vendor.rates {
         assert!(!is_throttled(&all, *rate), "{rate:?}");
-        // Check that periodic reads use at most half of the quota over about ten seconds or more. One call can make
-        // several requests, so a single second may exceed that.
+        // Check that periodic reads use at most half of the vendor's quota, measured over a window of about ten seconds
+        // or more. Within a single second they may use more, because one provider call can make several requests.
         let windows = (10 / rate.seconds.get()).max(1);
         let most = most_within(&regular, rate.window() * windows);
         assert!(most <= (rate.requests.get() * windows / 2) as usize, "{most} of {rate:?}");

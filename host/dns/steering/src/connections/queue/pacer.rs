@@ -30,9 +30,9 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// How many changes go into one write, up to the provider's preferred batch size `suits`. A write sends its
-    /// requests without pauses, so a non-failover write must fit into its share of the quota, assuming two requests per
-    /// change.
+    /// How many record changes go into one write to the DNS provider, up to its preferred batch size `suits`. A write
+    /// sends its requests without pauses, so a write that is not for a failover must fit into the share of the vendor's
+    /// request quota that routine calls may use. Each change is assumed to take two requests.
     pub fn batch(&self, priority: Priority, suits: u32) -> u32 {
         let burst = self.quotas.routine_burst();
         let burst = burst.filter(|_| priority < Priority::Failover && suits <= MOST_EXPECTED);

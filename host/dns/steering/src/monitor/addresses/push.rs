@@ -85,7 +85,8 @@ impl AddressTracker {
     }
 }
 
-/// Whether the first label of a name is the site's code, which may be internationalised.
+/// Whether the first label of a domain name equals the site's code. The code may contain non-ASCII characters, so it is
+/// parsed as a domain name before the comparison.
 fn begins_with(name: &DomainName, code: &SiteCode) -> bool {
     let label = DomainName::parse(code.as_str());
     label.is_ok_and(|label| name.as_str().split('.').next() == Some(label.as_str()))

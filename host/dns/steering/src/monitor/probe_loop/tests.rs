@@ -148,8 +148,8 @@ impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
     }
 }
 
-/// Probes a slow fake server for `minutes`, and returns the longest time without an answer that the probe loop reports,
-/// in seconds. [`u32::MAX`] means longer than any service tolerates.
+/// Probes a slow fake server for `minutes`, and returns the longest time, in seconds, for which the probe loop reported
+/// it as not answering. [`u32::MAX`] means longer than any DNS service would wait before failing over.
 async fn longest_silence(minutes: u64, takes_ms: impl Fn() -> u64 + Sync) -> Option<u32> {
     let (snapshot, observations, end) =
         (snapshot(), OwnObservations::default(), CancellationToken::new());

@@ -67,7 +67,7 @@ impl ChangedPart {
 }
 
 impl Round<'_> {
-    /// How long to wait before a change that may not be visible yet is read again.
+    /// How long to wait before reading the provider's records again, to check a change that may not be visible yet.
     pub(super) fn settle_time(&self, survey: &Survey) -> Duration {
         survey.caps.settle.max(backoff(&self.reconciler.options, 1))
     }
@@ -117,8 +117,9 @@ impl Round<'_> {
             self.reconciler.store.yield_if_restored(zone).await?;
         }
         let mut sorted = if self.reconciler.store.is_watched(zone) {
-            // The zone is watch-only. Update a copy of its list of changes that Portolan would make, and keep the copy
-            // only once the resulting events are stored. If storing fails, the next pass then reports the events again.
+            // Portolan only watches this zone, so it just lists the changes that it would make. Update a clone of that
+            // list, and replace the original only once the resulting events are stored. If storing fails, the next pass
+            // then reports the events again.
             let mut what_if = memory.what_if.clone();
             self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
@@ -234,8 +235,8 @@ impl Round<'_> {
         let contested = memory.contested.troubles(scope, Instant::now());
         let troubles =
             troubles::of(&survey.plan, [waiting, contested].concat(), &sent.results, memory);
-        // With several providers, report "in sync" only after the whole zone has been read. A failover reads only a few
-        // names, and a newly added provider may still lack the rest.
+        // If the zone has several providers, report it as "in sync" at this one only after the whole zone has been read
+        // there. A failover reads only a few names, and a newly added provider may still lack the other records.
         let is_known = memory.has_full_read() || !survey.is_mirrored;
         let status = &mut memory.status;
         status.name_troubles(scope, troubles.into_iter().chain(unmanaged));

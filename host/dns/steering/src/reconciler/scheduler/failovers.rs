@@ -37,9 +37,9 @@ impl FailoverDetector {
         recent.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the priority for a change of which sites serve a service's lines. It is a failover if a served line
-    /// moves while a check fails or a site is out of service in the snapshot `now`. New services, new lines and moves
-    /// among healthy sites are routine changes.
+    /// Returns the priority for updating DNS after a service's ISP lines were assigned to other sites. The update
+    /// counts as a failover if an already assigned line moves while, in the snapshot `now`, a health check fails or a
+    /// site is out of service. New services, new lines and moves among healthy sites are routine changes.
     pub(super) fn owners_changed(
         &mut self,
         service: &str,
@@ -61,16 +61,16 @@ impl FailoverDetector {
         // If a service follows a database cluster, treat its move as a failover even when all sites are healthy. Its
         // masters may have failed over, which the site health checks do not show.
         let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
-        // If the detector's snapshot was loaded after this event, it no longer shows which sites served the lines
-        // before the event. Assume then that a line moved.
+        // The snapshot `before` may have been loaded after this event, and then does not show which sites served the
+        // lines before the event. In that case, assume that a line has moved.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,
         }
     }
 
-    /// Whether the store event only drains, resumes or forces a site. Such an event changes no records itself; the
-    /// resulting line moves arrive as later events.
+    /// Whether the store event only drains a site, resumes it, or overrides its health. Such an event changes no DNS
+    /// records itself; the resulting moves of ISP lines between sites arrive as later events.
     pub(super) fn is_order(&self, event: &Event) -> bool {
         let before =
             event.key.strip_prefix(keys::SITES).and_then(|code| self.snapshot.sites.get(code));

@@ -21,7 +21,7 @@ const FAILOVER_RETRIES: u32 = 3;
 
 pub(super) struct ZoneTask {
     pub(super) due: Instant,
-    /// The tracing context of the store write that made the zone due.
+    /// The tracing context of the store write that caused the zone to be scheduled for reconciliation.
     pub(super) cause: Option<Cause>,
     /// The part of the zone that has changed and is not reconciled yet, apart from failovers.
     changed: Option<Scope>,

@@ -22,8 +22,8 @@ async fn contested_record_is_reported_and_only_urgent_repairs_stay_fast() {
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(stage.at("CT"), ["203.0.113.66"]);
 
-    // Here the other writer leaves clients without a working server, so the repairs must not be delayed. With the usual
-    // backoff, the last repairs would wait five minutes each.
+    // Here another program keeps changing the DNS record so that clients have no working server. Portolan must restore
+    // the record at once each time. With the usual backoff, the last of these repairs would each wait five minutes.
     for _ in 0..12 {
         stage.rig.twin.remove(&set("www A CT", &[SH]).key);
         stage.line_is("CT", SH).await;

@@ -1,4 +1,4 @@
-//! The providers of a randomised run, each with its name server, and their faults.
+//! The simulated DNS providers of a randomised test run, each with its name server, and the faults injected into them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -26,7 +26,8 @@ struct Network {
     /// The health of each site as seen from each line. A pair that is missing counts as up.
     health: BTreeMap<(LineCode, SiteCode), Health>,
     latencies_ms: BTreeMap<(LineCode, SiteCode), u32>,
-    /// A planted defect: every ISP line is judged by the sites' health as seen from the line `default`.
+    /// A deliberate bug for tests: the sites' health as seen from the ISP line `default` is used for every line,
+    /// instead of each line's own view.
     has_one_verdict: bool,
 }
 

@@ -35,7 +35,8 @@ pub(crate) use standby::offer;
 
 /// The HTTP path at which a group accepts invited daemons.
 pub const JOIN_PATH: &str = "/api/v1/members/join";
-/// The HTTP path at which a standby accepts the call of its group.
+/// The HTTP path at which a standby (a daemon that waits to be added to a group) receives the group's request that adds
+/// it.
 pub const WELCOME_PATH: &str = "/api/v1/members/welcome";
 
 /// Invites daemons to the group, and admits them. [`Member::invitations`] returns it.

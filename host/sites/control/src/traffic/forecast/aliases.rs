@@ -23,8 +23,8 @@ const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
 /// forecast, and the timeout.
 const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
 
-/// `found` holds the DNS names that depend on a site. Adds each static CNAME or ALIAS record that resolves to one of
-/// those names or to an address of the site. Returns a warning if some targets could not be resolved.
+/// Extends `found`, the DNS names that depend on a site, with each static CNAME or ALIAS record that resolves to one of
+/// those names or to an address of the site. Returns a warning if the targets of some records could not be resolved.
 pub(super) async fn follow(
     steering: &Steering,
     values: &PlaceValues,

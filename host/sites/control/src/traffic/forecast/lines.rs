@@ -225,7 +225,8 @@ impl Decision<'_> {
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
                 // The returning site would not get its DNS line back. Report that as an obstacle only if the site is
-                // unhealthy. For a healthy site, it just means that the operator has changed the configuration.
+                // unhealthy. If the site is healthy, the line stays elsewhere only because the operator has changed the
+                // configuration.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }

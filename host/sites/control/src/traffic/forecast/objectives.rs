@@ -1,4 +1,5 @@
-//! Compares the forecast of a loss with the recovery objectives of services. This module does no I/O.
+//! Compares the predicted effects of losing a site with each service's recovery objectives (its limits on downtime and
+//! data loss). This module does no I/O.
 
 use std::collections::HashMap;
 

@@ -49,8 +49,8 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// The forecast's risk entry for this obstacle, which keeps these ISP lines of a DNS service from reaching the
-    /// right site.
+    /// Builds the risk to report for this obstacle, which would keep the given ISP lines of a DNS service from moving
+    /// to the right site.
     pub(super) fn risk<'a>(
         self,
         service: &Service,

@@ -85,8 +85,8 @@ impl<'a> Providers<'a> {
     }
 
     /// Returns the predicted moves of ISP lines between sites, with how long each takes at its slowest DNS provider.
-    /// `left` is the site being left. If resolvers may still cache older answers for it with a longer TTL, that time is
-    /// included.
+    /// `left` is the site that the lines move away from. If resolvers may still cache older answers that point to that
+    /// site with a longer TTL, the duration includes that time.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,
@@ -99,8 +99,8 @@ impl<'a> Providers<'a> {
                 lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
-            // Look up the published TTL of the first service only. All services of this move have the same configured
-            // TTL, so a provider's minimum TTL affects them equally.
+            // Look up the TTL that clients really get for the first service only. All services that move together here
+            // have the same configured TTL, so a provider's minimum TTL raises it equally for all of them.
             let service = self.snapshot.services.get(services[0].as_str());
             ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -134,8 +134,9 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
-        // Resolvers may still cache older answers that had a longer TTL. Their remaining lifetime is known only per
-        // zone, so in each zone apply it to the line move that has the longest TTL.
+        // Resolvers may still cache older DNS answers that had a longer TTL than the current records. How long those
+        // answers remain cached is known only per zone. So in each zone, take the moving ISP line with the longest TTL,
+        // and raise its TTL to at least that time.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {

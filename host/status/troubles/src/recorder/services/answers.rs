@@ -1,4 +1,4 @@
-//! Waits for the name servers to give the new answers, zone by zone.
+//! Waits, zone by zone, until the name servers answer with the changed DNS records of services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,8 +25,8 @@ type When = (u64, bool);
 #[derive(Default)]
 pub(super) struct Answers {
     waiting: BTreeMap<ZoneName, Vec<Asked>>,
-    /// One task for each zone. It returns the zone, when the new answers were served, the services with new answers,
-    /// and those still waiting.
+    /// One task for each zone, which waits for the name servers to serve the new DNS answers. It returns the zone, the
+    /// time at which they did, the services whose new answers are served, and the services that are still waiting.
     tasks: JoinSet<(ZoneName, When, Vec<Asked>, Vec<Asked>)>,
 }
 
@@ -36,7 +36,8 @@ impl Answers {
         self.waiting.entry(service.zone.clone()).or_default().extend(asked);
     }
 
-    /// Starts a task for each zone with added services, which waits until the name servers give the new answers.
+    /// For each zone with services whose records have changed, starts a task that waits until the name servers give the
+    /// new answers.
     pub(super) fn ask(&mut self, steering: &Arc<Steering>) {
         for (zone, asked) in std::mem::take(&mut self.waiting) {
             let steering = Arc::clone(steering);

@@ -10,8 +10,8 @@ use super::judge::{Cause, Served};
 use super::{is_kept, subject, ttl_ms};
 use crate::recorder::shards::Stall;
 
-/// How long outage accounting keeps an expired DNS answer, in milliseconds. Failures are detected late, so the answer
-/// may yet turn out to have pointed to a dead server.
+/// How long outage accounting remembers a DNS answer after it has expired from caches, in milliseconds. Failures are
+/// detected with a delay, so the answer may yet turn out to have pointed to a dead server.
 const VERDICT_MS: u64 = 30_000;
 /// The uncertainty of a failure's start time, in milliseconds. The recorded start is the last good probe, and the real
 /// start may be this much later.
@@ -110,8 +110,9 @@ impl Exposure {
         } else {
             let former =
                 std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
-            // Drop an older healthy DNS answer if the answer that was just superseded contains all its addresses. This
-            // keeps the list short for a flapping service.
+            // The list `former` has the superseded DNS answers that resolvers may still cache. Drop a healthy answer
+            // from it if the answer that was just superseded contains all of that answer's addresses. This keeps the
+            // list short for a flapping service.
             let is_covered = |it: &mut Answer| {
                 it.cause.is_none()
                     && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))

@@ -24,7 +24,7 @@ pub(super) enum Served {
 pub(super) struct Cause {
     pub(super) since_ms: u64,
     pub(super) incident: Option<u64>,
-    /// The DNS lines whose answer is dead because a whole site is down.
+    /// The ISP lines whose DNS answer points to a failed server because a whole site is down.
     pub(super) lines: BTreeSet<LineCode>,
     /// Whether only some clients are affected, while others get a working address.
     pub(super) is_partial: bool,

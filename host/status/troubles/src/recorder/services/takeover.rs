@@ -12,8 +12,8 @@ use crate::recorder::inheritance::FormerOwners;
 use crate::recorder::shards::Stall;
 
 /// After a change of leader, reconstructs which DNS answers a service's clients may have cached. `recorded` is the DNS
-/// steering state as of the previous leader's last timeline write. Old answers that name servers may still serve get
-/// the status `replaced`.
+/// steering state as of the previous leader's last timeline write. Old answers that name servers may still serve are
+/// put in the phase that the argument `replaced` gives.
 pub(super) fn exposure<'a>(
     ledger: &Ledger,
     judge: &mut Judge<'a>,

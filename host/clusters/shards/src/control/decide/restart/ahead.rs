@@ -31,8 +31,8 @@ pub(super) fn has_its_writes(
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
     let compared = inputs.evidence(shard).comparison(node);
-    // If the master was empty at its last probe, accept a divergence at any point in the logs. Its own probes then show
-    // no loss, so the replica is the only evidence.
+    // If the master was empty at its last probe before the restart, count a divergence from the replica at any point in
+    // the logs. The master's own probes cannot show a loss then, so the replica's log is the only evidence.
     let known = shard.shard.master().and_then(|it| inputs.health.reading(&it.id));
     let was_empty = known.is_some_and(|it| it.sequence <= 1) && !node.needs_resync;
     matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at || was_empty)
@@ -97,8 +97,8 @@ pub(super) fn replica_ahead<'a>(
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
         None => {
-            // A replica's lead proves that this master lost writes only if the replica has synced since the last
-            // failover. Otherwise the lead may consist of the previous master's writes.
+            // A replica that is ahead of this master proves that the master lost writes only if the replica has synced
+            // since the last failover. Otherwise its extra writes may come from the previous master.
             let is_current = node.synced_at >= shard.shard.forks.newest()
                 || shard.shard.replaced.is_none()
                 || shard.shard.has_handed_over(node)

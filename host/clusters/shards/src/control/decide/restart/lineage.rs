@@ -59,8 +59,9 @@ impl Restarted<'_> {
             }
             None => return None,
             Some(retained) if retained > 0 && retained >= known.written => return None,
-            // An offset that is lower than before the restart does not prove a loss, because pings advance the offset
-            // too. Require missing keys or unsaved writes as well.
+            // A replication offset that is lower than before the restart does not prove data loss, because the master's
+            // pings advance the offset too. Report a loss only if keys are missing or there were unsaved writes as
+            // well.
             Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
             Some(retained) if was.unsaved > 0 && was.keys > 0 => {
                 (known.written.saturating_sub(retained), DataUnit::Bytes)
@@ -160,15 +161,15 @@ impl Restarted<'_> {
         self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
-    /// Whether the restarted master's append-only file holds everything that it sent to `replica`. Since the last probe
-    /// before the restart, the file must have grown as much as the replica's offset.
+    /// Whether the restarted master's append-only file holds everything that the master sent to `replica`. That is so
+    /// if, since the last probe before the restart, the file has grown by as much as the replica's replication offset.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
         };
         let streamed = replica.written().saturating_sub(known.sequence);
-        // Treat the master as idle if the replica's offset grew only by pings. There may be many, because a new leader
-        // starts from an offset that was stored long ago.
+        // Treat the master as idle if the replica's replication offset grew only by the master's pings. Allow for many
+        // pings, because a new leader compares with an offset that was stored long ago.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
         // The append-only file must have grown as much as the replica's offset, or less by the size of exactly one
         // ping, which is not logged. Any other shortfall may be a truncated command.

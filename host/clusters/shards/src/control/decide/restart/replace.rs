@@ -94,7 +94,7 @@ pub(super) fn replace(
         // master is demoted.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
-            // Mark replicas for a full copy unless their replication was stopped in time: they may have copied the
+            // Mark each replica as needing a full resync unless its replication was stopped before it could copy any
             // writes that the old master accepted after its restart.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
@@ -118,9 +118,9 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Flag the old master, so that it is replaced although it has new writes, and so that the next topology
-            // sent to it blocks its writes. Any further writes that it accepted would be missing from the reported
-            // count of lost writes.
+            // Mark the old master's data as diverged. It is then replaced even though it has accepted new writes, and
+            // the next topology sent to it blocks its writes. Without that block, it could accept more writes, which
+            // the reported count of lost writes would miss.
             plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             plan.events.extend(taken_since_start(index, master, writes));

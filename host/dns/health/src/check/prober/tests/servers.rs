@@ -23,7 +23,8 @@ use super::HERE;
 pub(super) enum Manner {
     /// Writes these bytes and closes the connection.
     Say(Vec<u8>),
-    /// Writes the parts, each in its own packet, and then keeps the connection open without writing.
+    /// The test server sends each of these byte strings in its own packet, and then keeps the connection open without
+    /// sending more.
     SayAndHang(Vec<Vec<u8>>),
     /// Resets the connection.
     Reset,
