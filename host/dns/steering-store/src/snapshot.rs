@@ -1,6 +1,7 @@
 //! The in-memory snapshot that every member keeps of the stored sites and services, their health, and which sites serve
 //! each line.
 
+mod checked_services;
 mod feed;
 mod health;
 mod service_health;
@@ -22,6 +23,7 @@ use portolan_lines::{
 };
 use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
+use self::checked_services::CheckedServices;
 pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
 use super::{DetectedAddresses, MergedActions, keys};
@@ -74,6 +76,8 @@ pub struct SteeringSnapshot {
     /// The `Owners` document (which sites serve a service's lines) that was decoded last, with its JSON text. Services
     /// that failed over together have identical documents, and share one decoded copy.
     pub last_owners: Option<(Bytes, Owners)>,
+    /// The services that have a health check, by site. [`Self::apply`] keeps this index up to date.
+    checked: CheckedServices,
 }
 
 impl SteeringSnapshot {
@@ -231,7 +235,7 @@ impl SteeringSnapshot {
         let decoded = if let Some(rest) = key.strip_prefix(keys::SITES) {
             update(&mut self.sites, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::SERVICES) {
-            update(&mut self.services, rest, key, record)
+            self.update_service(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
             self.update_owners(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
@@ -263,6 +267,18 @@ impl SteeringSnapshot {
             Ok(()) => self.unreadable.remove(key),
             Err(reason) => self.unreadable.insert(key.to_owned(), reason),
         };
+    }
+
+    fn update_service(
+        &mut self,
+        name: &str,
+        key: &str,
+        record: Option<&Record>,
+    ) -> Result<(), Message> {
+        let before = self.services.get(name).map(|it| it.document.clone());
+        update(&mut self.services, name, key, record)?;
+        self.checked.replace(name, before.as_ref(), self.services.get(name).map(|it| &it.document));
+        Ok(())
     }
 
     fn update_owners(

@@ -88,7 +88,8 @@ impl<'a> SnapshotHealth<'a> {
     /// For each service that runs at the site and has a health check there, the service's health at that site, once for
     /// each address family.
     pub fn of_services(&self, site: &Site) -> impl Iterator<Item = Health> {
-        let services = self.snapshot.services.values().map(|it| &it.document);
+        let names = self.snapshot.checked.at(&site.code);
+        let services = names.filter_map(|name| Some(&self.snapshot.services.get(name)?.document));
         let checked =
             services.filter(|it| it.check_at(&site.code).is_some() && it.runs_at(&site.code));
         checked.flat_map(move |service| {
