@@ -40,8 +40,9 @@ func (it item) record(zone string) records.Record {
 	return record
 }
 
-// listed is a record's state when it was listed, which is encoded in the record's ID. The API changes the value and the
-// pause state with separate actions, and this state lets an update skip the action that changes nothing.
+// listed is a record's state at the time it was listed. It is encoded in the record's ID. The API has one action to
+// change the value and another to pause or resume. With this state, an update can skip the action that would change
+// nothing.
 type listed struct {
 	id, fingerprint string
 	paused          bool

@@ -83,7 +83,8 @@ pub struct Config {
     pub shards: ShardsOptions,
     /// The port for clients of Redis Sentinel.
     pub sentinel: SentinelOptions,
-    /// The secret that other DNS nodes must send with requests to the CocoaSyncer-compatible API `/v1`.
+    /// The secret that other DNS nodes must send to the API `/v1`. That API is compatible with CocoaSyncer, an earlier
+    /// DNS failover tool.
     pub contract: ContractOptions,
     /// DNS steering.
     pub steering: SteeringOptions,
@@ -223,8 +224,8 @@ impl Config {
         self.insecure || listen.ip().to_canonical().is_loopback()
     }
 
-    /// Whether every client without credentials is an administrator. Members talk to each other without TLS only in
-    /// this case, because otherwise their protocol, which can read and change everything, would bypass authentication.
+    /// Whether every client without credentials is an administrator. Only then may members talk to each other without
+    /// TLS. Their protocol can read and change everything, so without TLS it would bypass authentication.
     pub(crate) fn lets_all_in(&self) -> bool {
         self.is_open() && !self.access.required
     }
@@ -327,7 +328,7 @@ pub enum ConfigError {
     /// An entry of `join` begins like an invitation, but is not a valid one.
     #[error("join: {0}")]
     Invitation(BadCode),
-    /// `join` has an invitation together with other entries.
+    /// The `join` option lists an invitation code together with other entries. An invitation must be its only entry.
     #[error("join takes one invitation and nothing else: it has the addresses of the group")]
     OneInvitation,
     /// Only one of `tls.certificate` and `tls.key` is set.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct ContractOptions {
     /// The file that contains only the secret of the CocoaSyncer-compatible API.
     pub secret_file: Option<PathBuf>,
-    /// The secret itself.
+    /// The API secret, given inline.
     pub secret: Option<Secret>,
 }
 
@@ -44,7 +44,8 @@ pub enum SecretError {
 }
 
 impl ContractOptions {
-    /// Reads the secret. A byte order mark, and line ends after the secret in a file, are not part of it.
+    /// Reads the shared secret of the `/v1` API. A byte order mark is removed, and so are line endings after the secret
+    /// in a file.
     pub fn read(&self) -> Result<ContractSecret, SecretError> {
         let file;
         let (option, text) = match (&self.secret, &self.secret_file) {

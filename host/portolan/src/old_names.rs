@@ -41,7 +41,8 @@ impl OldName {
     }
 }
 
-/// Converts `grant_url`, which was the URL of the providers' API, to `server`, which is the daemon's base URL.
+/// Converts the old option `grant_url` to the new option `server`. The old one is the URL of the providers' API, and
+/// the new one is the daemon's base URL.
 fn without_path_of_providers(url: &str) -> &str {
     let url = url.trim_end_matches('/');
     url.strip_suffix("/api/v1/dns/providers").unwrap_or(url)

@@ -48,9 +48,9 @@ fn embed() -> Result<()> {
     }
 
     check_target()?;
-    // A checkout sets `PORTOLAN_TARGET_DIR`. With `cargo install --git`, use the directory above
-    // `release/build/CRATE/out`. Cargo locks each profile separately, so this nested build does not block on the outer
-    // one.
+    // Choose the target directory for building the plugins. In a checkout, `PORTOLAN_TARGET_DIR` names it. With `cargo
+    // install --git`, use the directory above `release/build/CRATE/out`. Cargo locks each profile separately, so this
+    // nested build does not block on the outer one.
     let named = env::var_os("PORTOLAN_TARGET_DIR").map(PathBuf::from);
     let target_dir = named.as_deref().or(out.ancestors().nth(4)).unwrap_or(&out);
     build(&root, target_dir, &names)?;

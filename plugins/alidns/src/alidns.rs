@@ -156,7 +156,8 @@ impl Records for AliDns {
         } else if let Some((record, remark)) = standing.zip(new_remark(standing, set, value)) {
             self.set_remark(host, &record.id, remark)?;
         }
-        // Only a weight of 0 is corrected here. `finish` sets the other weights once all records exist.
+        // Change the record's weight here only if it is 0 although the record should be served. `finish` sets all other
+        // weights once all records exist.
         let Some(record) = standing.filter(|it| it.value.weight == Some(0) && value.enabled) else {
             return Ok(());
         };
@@ -232,9 +233,9 @@ fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -
 }
 
 impl AliDns {
-    /// Lists records with their weights. If `needs_switch` is true, a record has a weight only if weighting is enabled
-    /// for its set. If it is false, one API request may be skipped, but default weights may then appear even where
-    /// weighting is disabled.
+    /// Lists DNS records with their weights. Alibaba has a switch that enables weighting for each record set. With
+    /// `needs_switch`, a record has a weight only if that switch is on. Without it, one API request may be saved, but
+    /// default weights may appear even where the switch is off.
     fn listed(
         &self,
         host: &dyn Host,
@@ -251,9 +252,9 @@ impl AliDns {
         {
             return Ok(exact);
         }
-        // Search the zone for the name, because only DescribeDomainRecords says whether weighting is enabled. How that
-        // search treats `@` and `*` is undocumented, so list the whole zone if it finds a different number of records
-        // than the exact lookup.
+        // Search the zone for the name with DescribeDomainRecords, because only that call says whether weighting is
+        // enabled. How the search treats `@` and `*` is undocumented. So compare its number of records with that of the
+        // exact lookup, and list the whole zone if they differ.
         let found = self.pages(host, zone, name, Some(("RRKeyWord", rr)))?;
         if found.len() == exact.len() { Ok(found) } else { self.pages(host, zone, name, None) }
     }

@@ -94,7 +94,8 @@ pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     }
 }
 
-/// How the service would reject or alter a TXT value, according to DNSControl's findings of December 2025.
+/// How Alibaba Cloud DNS would reject or alter a TXT value. The source is the open-source tool DNSControl, as of
+/// December 2025.
 fn txt_flaw(text: &str) -> Option<&'static str> {
     let mut backslashes = text.as_bytes().split(|byte| *byte != b'\\');
     if text.len() > MAX_TXT {

@@ -193,7 +193,8 @@ async fn record_deleted_meanwhile_makes_the_change_stale() {
     let after = www(&["192.0.2.2"]);
     assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
-    // A record with the same content but another id also makes the change stale.
+    // Deleting the record and adding it again gives it another id. That also makes the planned change stale, although
+    // the content is the same.
     let id = bench.vendor.records()[0].id.clone();
     bench.vendor.remove(&id);
     bench.vendor.insert(AliRecord::new("www", "A", "192.0.2.1"));

@@ -9,7 +9,7 @@ use portolan_plugin::{
 };
 use serde::Deserialize;
 
-/// The settings of a binding, as `manifest.json` describes them.
+/// The settings of one Azure account, as `manifest.json` describes them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {

@@ -37,13 +37,14 @@ pub(crate) struct Named {
 }
 
 impl Named {
-    /// Converts a listed zone. Its id is its name as the service spells it, possibly in Unicode, because requests
-    /// address zones that way.
+    /// Converts an entry of Baidu's zone list to a `HostedZone`. Requests identify zones by name, so the id is the name
+    /// as Baidu spells it, possibly in Unicode.
     pub(crate) fn hosted(self) -> HostedZone {
         let (edition, min_ttl) = match self.product_version.as_deref() {
             Some("flagship") => (ENTERPRISE, 1),
             Some("discount") => (1, 120),
-            // For other editions, assume the free edition's limits, which are valid in all editions.
+            // For any other Baidu DNS edition (pricing tier), assume the limits of the free one. Those are valid in
+            // every edition.
             _ => (0, 300),
         };
         HostedZone { id: without_dot(&self.name), name: self.name, edition, min_ttl }

@@ -16,7 +16,8 @@ use crate::{
 /// A callback that reads the current record set for a change's key.
 pub(crate) type Look<'a> = dyn Fn(&Planned) -> Result<Option<RecordSet>, Error> + 'a;
 
-/// The changes of one call, and their results so far.
+/// The state of one `apply` call, which writes record changes to a Cloudflare zone. It holds the result of each change
+/// so far.
 pub(crate) struct Apply<'a> {
     pub(crate) client: &'a Client,
     pub(crate) host: &'a dyn Host,

@@ -41,7 +41,8 @@ impl Provider for Cloudflare {
             // Do not declare the feature `comment`, because the service has a comment per record, not per set. Do not
             // declare `atomic-zone`, because this plugin still applies the valid changes of a refused batch.
             features: Features::ATOMIC_RRSET,
-            // Limit a set to the free plan's batch size, so that one batch can change it on every plan.
+            // Allow no more values in a record set than fit into one batch of Cloudflare's free plan. One batch can
+            // then change the set on every pricing plan.
             max_values: u32::try_from(FREE_BATCH).unwrap_or(u32::MAX),
             changes_per_call: 1_000,
             ..Caps::of(RECORD_TYPES)

@@ -1,11 +1,11 @@
 //! Portolan plugin for Cloudflare DNS (API version 4).
 //!
-//! The service manages records, each with its own id and TTL; the daemon manages record sets.
-//! [`portolan_plugin::records`] groups records into sets and says which records a change touches. They
-//! are sent in one call, which the service carries out completely or not at all. [`Cloudflare`] reads
-//! and decides, `plan` determines what must be changed together, and `apply` sends it and finds the bad
-//! changes in a refused batch. `record` translates records, `data` the parts of their contents. `client`
-//! makes the API's calls, and `failure` interprets its errors.
+//! Cloudflare manages single records, each with its own id and TTL. The daemon manages record sets.
+//! [`portolan_plugin::records`] groups records into sets and says which records a change touches. The changes are sent
+//! as one batch, which Cloudflare applies completely or not at all. [`Cloudflare`] reads records and decides what to
+//! change. `plan` determines what must be changed together. `apply` sends the batch, and finds the bad changes if it is
+//! refused. `record` translates records, and `data` translates the parts of their contents. `client` calls the API, and
+//! `failure` interprets its errors.
 
 mod apply;
 mod client;

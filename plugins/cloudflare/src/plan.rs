@@ -16,7 +16,7 @@ const NOT_BESIDE_CNAME: &[&str] = &["A", "AAAA", "NS"];
 
 /// The record deletions, updates and additions that carry out one change of a record set.
 pub(crate) struct Planned<'a> {
-    /// The index of the change.
+    /// The position of `change` in the list of requested changes.
     pub(crate) index: usize,
     pub(crate) change: &'a Change,
     deletes: Vec<Writing<'a>>,
@@ -92,8 +92,8 @@ pub(crate) fn units(planned: Vec<Planned>) -> Vec<Unit> {
     let (going, coming): (Vec<Planned>, Vec<Planned>) =
         planned.into_iter().partition(Planned::goes);
     for change in coming.into_iter().chain(going) {
-        // A unit is a group of changes that are made in one transaction. Merge this change and all units that have a
-        // change in conflict with it into one unit.
+        // Conflicting changes must be made in one transaction, called a unit. Find each unit with a change that
+        // conflicts with this one. Merge those units and this change into one unit.
         let mut unit = Vec::new();
         let mut place = units.len();
         while let Some(at) =

@@ -83,8 +83,8 @@ async fn cname_is_kept_if_its_replacements_are_refused() {
     assert!(matches!(&results[2], Err(Error::Invalid(_))));
     assert!(bench.vendor.records().iter().any(|record| record.id == id));
 
-    // Of the two record sets that replace the CNAME, the first is refused, so the CNAME is deleted in the request that
-    // creates the second.
+    // Two record sets replace the CNAME, and the provider refuses the first. So the CNAME is deleted in the request
+    // that creates the second.
     for _ in 0..2 {
         bench.vendor.refuse_next(400, 1004);
     }
@@ -118,7 +118,8 @@ async fn record_deleted_meanwhile_makes_the_change_stale() {
     bench.vendor.refuse_next(404, 81044);
     assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
-    // A record with the same content but another id also makes the change stale.
+    // Replace the record with one that has the same content but another id. The update was based on the old record, so
+    // it must again be reported as stale.
     bench.vendor.remove(&id);
     bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
     assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Stale)]);

@@ -125,8 +125,8 @@ fn refused(host: &dyn Host, response: &Response) -> Failure {
     Failure::Refused(refusal)
 }
 
-/// The seconds until the hourly rate limit frees a request, computed from the Unix time in `ratelimit-reset`. The
-/// service sends `retry-after` only after bursts.
+/// The seconds until DigitalOcean's hourly rate limit allows another request, computed from the Unix time in
+/// `ratelimit-reset`. DigitalOcean sends `retry-after` only for its burst limit.
 fn until_reset(host: &dyn Host, response: &Response) -> Option<String> {
     let reset: u64 = response.header("ratelimit-reset")?.trim().parse().ok()?;
     Some(reset.checked_sub(host.now().seconds)?.to_string())

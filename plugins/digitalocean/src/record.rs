@@ -145,7 +145,7 @@ fn host_to_service(host: &str) -> Result<String, String> {
     }
 }
 
-/// Extracts the value of a CAA record, or says why the service cannot store it. The service treats the value like a
+/// Extracts the value of a CAA record, or says why DigitalOcean cannot store it. DigitalOcean treats the value like a
 /// host name.
 fn authority(tag: &str, content: &str) -> Result<String, String> {
     if !TAGS.contains(&tag) {
@@ -166,7 +166,7 @@ fn authority(tag: &str, content: &str) -> Result<String, String> {
     Ok(value)
 }
 
-/// Returns a TXT value unchanged, or an error if the service cannot store it faithfully.
+/// Returns a TXT value unchanged, or an error if DigitalOcean might not store it exactly.
 fn txt_to_service(text: &str) -> Result<String, String> {
     let octets = text.as_bytes();
     let refuse = |reason: &str| Err(format!("the TXT value `{text}` {reason}"));

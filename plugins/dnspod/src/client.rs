@@ -147,7 +147,7 @@ impl Client {
             .header("x-tc-action", action)
             .header("x-tc-timestamp", unsigned.seconds.to_string())
             .header("x-tc-version", VERSION)
-            // This serialises the parameters to the same bytes, with the same content type, as were signed.
+            // `json` produces the same bytes and content type that the request's signature was computed over.
             .json(parameters))
     }
 }

@@ -17,8 +17,8 @@ pub(crate) const RECORD_TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "N
 /// The name of the attribute for a record's remark, the only attribute that this provider has.
 pub(crate) const REMARK: &str = "remark";
 
-/// An object in a reply: a record, zone, line, package, count or error. Each fills in only its own fields. One type
-/// with one number type serves all, because each type's parser adds some KB to the component.
+/// Any object in a DNSPod reply: a record, zone, line, package, count or error. Each fills in only its own fields. They
+/// all share one struct and one number type, because every further type's parser adds some KB to the plugin.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Entry {

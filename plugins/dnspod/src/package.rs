@@ -21,7 +21,8 @@ pub(crate) fn min_ttl(packages: &[Entry], domain: &Entry) -> Option<u32> {
     Some(min_ttl.clamp(1, MAX_TTL))
 }
 
-/// Finds the minimum TTL in a zone's list of limits. The names of that limit are taken from the project dnsmgr.
+/// Finds the minimum TTL among the limits that DNSPod lists for a zone. The names by which that entry is recognised
+/// come from the project dnsmgr.
 pub(crate) fn min_ttl_among(limits: &[Entry]) -> Option<u32> {
     let is_it =
         |limit: &&Entry| matches!(limit.name.as_deref(), Some("Min TTL value" | "记录 TTL 最低"));

@@ -9,7 +9,7 @@ use portolan_plugin::{
 /// How long to wait after `OperationIsTooFrequent`, according to the service's message.
 const TOO_FREQUENT_MS: u32 = 60_000;
 
-/// The failure for a refused call. `text` describes the call, with code and message.
+/// Converts DNSPod's error reply to a `Failure`. `text` describes the refused call, with the error code and message.
 pub(crate) fn failure(
     response: &Response,
     effect: Effect,

@@ -1,9 +1,9 @@
 //! Tencent Cloud's signature version 3, TC3-HMAC-SHA256, for requests that post a body to `/`.
 //!
-//! The request is written in canonical form and hashed. The hash, the time and the scope are signed by a
-//! chain of HMACs that starts with `TC3` and the SecretKey: date, service, `tc3_request`, string to
-//! sign. Only the daemon knows the secret, so this module produces the chain, and takes the signature
-//! back.
+//! The request is written in canonical form and hashed. The hash, the time and the scope are signed by a chain of
+//! HMACs. The first key is `TC3` plus the SecretKey. The messages are, in order, the date, the service, `tc3_request`
+//! and the string to sign. Only the daemon knows the secret. So this module describes the chain, and the daemon
+//! computes the signature.
 
 use portolan_plugin::{
     HmacChain,

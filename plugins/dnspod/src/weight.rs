@@ -9,7 +9,8 @@ use portolan_plugin::{
     records::Record,
 };
 
-/// The placeholder weight that means "no weight" when it is on the only enabled value of a record set.
+/// The weight that stands for "no weight", because DNSPod cannot reliably remove one. It has this meaning only when its
+/// value is the only enabled one in the record set.
 pub(crate) const ALONE: u32 = 1;
 
 /// Whether the record set has no enabled value other than `value`.

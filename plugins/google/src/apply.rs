@@ -19,8 +19,8 @@ const NAMES_READ_SINGLY: usize = 8;
 struct Write<'a> {
     /// The position of this change in the list of changes that the plugin was asked to apply.
     index: usize,
-    /// Set to the change's domain name if the change is part of replacing a CNAME with other records, or the reverse.
-    /// Writes with the same value succeed or fail together.
+    /// The domain name, if this write is part of swapping a CNAME for other records or the reverse. All writes of one
+    /// such swap succeed or fail together.
     exchange: Option<&'a str>,
     /// The set to delete, exactly as the service returned it. The write succeeds only if it still matches.
     deletion: Option<&'a Value>,

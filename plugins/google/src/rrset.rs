@@ -36,8 +36,8 @@ pub(crate) fn read(rrset: &Value) -> Option<RecordSet> {
     (!values.is_empty()).then(|| RecordSet::new(key, ttl, values))
 }
 
-/// Converts a record set for the result of `read`. A set with a routing policy is included as a restricted set without
-/// values, because clients do get answers from it.
+/// Converts a Cloud DNS record set for the result of reading a zone. A set with a routing policy is included, because
+/// clients do get answers from it. It is marked as restricted and has no values.
 pub(crate) fn shown(rrset: &Value) -> Option<RecordSet> {
     if rrset["routingPolicy"].is_null() {
         return read(rrset);

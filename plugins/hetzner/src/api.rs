@@ -316,7 +316,7 @@ fn wait_ms(host: &dyn Host, response: &Response) -> Option<u32> {
     })
 }
 
-/// The result of an action, or `None` while it runs.
+/// The result of an asynchronous Hetzner operation (an action), or `None` while it still runs.
 pub(crate) fn ended(action: &Action, what: &str) -> Option<Result<(), Failure>> {
     match (action.status.as_str(), &action.error) {
         ("running", _) => None,

@@ -19,7 +19,8 @@ use crate::{
     rrset,
 };
 
-/// The changes of one call, and the current state of the zone.
+/// The state of one `apply` call, which writes record changes to a Hetzner zone. It holds the zone's existing record
+/// sets.
 pub(crate) struct Apply<'a> {
     provider: &'a Hetzner,
     host: &'a dyn Host,
@@ -244,8 +245,8 @@ impl<'a> Apply<'a> {
         steps
     }
 
-    /// Rereads a set after a concurrent writer changed it. Returns the outcome if the change is now `Already` or
-    /// `Stale`, and `None` otherwise or if the read fails.
+    /// Reads a record set again after another writer changed it. Returns `Already` if `change` is no longer needed, or
+    /// `Stale` if it is outdated. Returns `None` otherwise, or if the read fails.
     fn seen_again(&self, change: &Change) -> Option<Outcome> {
         let api = &self.provider.api;
         let rrsets = api.rrsets(self.host, self.zone, Some(&change.key.name));

@@ -16,11 +16,11 @@ use crate::{
     failure::Failure,
 };
 
-/// The maximum number of changes in one call. It is small enough that the last change starts within [`SENDS_FOR`] even
-/// if they run one by one, at the usual four seconds each.
+/// The maximum number of record changes in one plugin call. Hetzner usually takes four seconds for each. Even if they
+/// run one by one, the last change starts within [`SENDS_FOR`].
 pub(crate) const CHANGES_PER_CALL: u32 = 8;
-/// A write is sent at most this many seconds after the zone was read. That leaves time for Hetzner to carry it out (up
-/// to 17 s) before the daemon stops polling after a minute.
+/// A write is sent at most this many seconds after the zone was read. Hetzner needs up to 17 s to carry it out, and
+/// must finish before the daemon stops polling after a minute.
 const SENDS_FOR: u64 = 40;
 /// The polling interval in milliseconds. It matches the rate limit, which refills by one request per second.
 const POLL_MS: u32 = 1_000;
@@ -37,13 +37,14 @@ pub(crate) struct Job {
     /// Whether this job must wait for Hetzner's running asynchronous actions, because Hetzner refused a request while
     /// one of them ran.
     was_locked_out: bool,
-    /// The deadline for sending another step, in seconds since 1970.
+    /// The deadline for sending the next API request (step) of this record set change, in seconds since 1970.
     until: u64,
     turn: Turn,
     steps: Vec<Step>,
 }
 
-/// The position of a record set change in the order in which the changes of one call are sent.
+/// A record set change's place in the sending order. The order covers all changes passed to one `apply` call of the
+/// plugin.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Turn {
     /// Changes with a lower rank are sent first.
@@ -141,8 +142,8 @@ struct Pass<'a> {
     zone: &'a str,
     /// How many of the asynchronous actions that these jobs started at Hetzner may still be running.
     running: usize,
-    /// Whether this pass has found one of Hetzner's asynchronous actions still running. If so, actions that started
-    /// later are not polled, because they rarely finish sooner.
+    /// Hetzner applies changes through asynchronous actions. This says whether the current polling pass has found one
+    /// still running. If so, later actions are not polled, because they rarely finish sooner.
     is_busy: bool,
     /// Whether Hetzner has refused a request in this pass because another asynchronous action was running in the zone.
     is_locked: bool,
@@ -151,7 +152,8 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    /// Runs a job's steps as far as possible. Returns the job's result, or `None` while the job has to wait.
+    /// Runs the API requests of one record change (`job`) as far as possible. Returns the result, or `None` while the
+    /// change has to wait.
     fn advance(&mut self, job: &mut Job) -> Option<Result<(), Failure>> {
         loop {
             let result = match job.action {

@@ -1,10 +1,10 @@
-//! The order in which the changes of one call are made. Pure.
+//! Orders a batch of record set changes before they are sent to Hetzner. Does no I/O.
 
 use portolan_plugin::dns::Change;
 
-/// The indices of the changes in the order in which to make them: writes before deletions. The exception
-/// is a CNAME and the other sets of its name, which cannot exist together: there the old one is deleted
-/// right before the new one is written.
+/// Returns the indices of `changes` in the order to apply them: writes before deletions. A CNAME is the exception,
+/// because it cannot share its name with other record sets. When one replaces the other, the old set is deleted right
+/// before the new one is written.
 pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     let mut order = Vec::with_capacity(changes.len());
     let numbered = || changes.iter().enumerate();
@@ -31,8 +31,8 @@ pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     order
 }
 
-/// If `change` is part of replacing a CNAME with other record sets or the reverse, returns the indices of all such
-/// changes at its domain name, including its own. Otherwise returns an empty list.
+/// Groups the changes that swap a CNAME for other record sets at one domain name, or the reverse. Returns the indices
+/// of the group that `change` belongs to, including its own. Empty if `change` is not part of such a swap.
 pub(crate) fn exchange(changes: &[Change], change: &Change) -> Vec<usize> {
     let exchanged = |change: &Change| changes.iter().any(|other| takes_turns(change, other));
     let numbered = changes.iter().enumerate();

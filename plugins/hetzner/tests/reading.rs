@@ -50,10 +50,11 @@ async fn a_large_zone_is_read_over_all_its_pages() {
         bench.now() - since - 2 * count
     };
     assert_eq!(apply(0..1), 1);
-    // For these nine names, the first page is read only to learn the size of the zone, and then each name is read
-    // separately.
+    // Changing nine names takes ten reads. One fetches the zone's first page, only to learn the zone's size. Then each
+    // name is read separately.
     assert_eq!(apply(1..10), 1 + 9);
-    // All 13 pages are read, plus the zone's default TTL, which its NS set uses.
+    // Expect 13 requests for the pages of record sets. One more fetches the zone's default TTL, which the NS record set
+    // uses.
     assert_eq!(apply(10..23), 13 + 1);
 }
 

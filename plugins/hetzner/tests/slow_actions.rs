@@ -1,5 +1,5 @@
-//! Tests with actions that take seconds. The stub measures their duration in requests, and the provider polls once per
-//! second.
+//! Tests with Hetzner actions (asynchronous API operations) that take seconds. The stub server counts their duration in
+//! requests, and the plugin polls once per second.
 
 use portolan_plugin::{
     Host, Provider,

@@ -75,8 +75,8 @@ async fn an_action_that_fails_says_why() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
     let bench = bench().await;
-    // Inject the fault into the call's second read, which polls the change's progress. The first read fetches the
-    // record sets.
+    // Inject the fault into the second read request that the plugin sends while it applies a change. That request polls
+    // the change's progress. The first one fetches the record sets.
     let checked =
         |name, fault| apply_with(&bench, (1, When::Reads, fault), vec![create(address(name))]);
     assert_eq!(checked("x", refusal(503, "unavailable")), [Ok(Outcome::Applied)]);

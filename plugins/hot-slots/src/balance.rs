@@ -4,8 +4,8 @@ use portolan_plugin::migration::{SLOTS, SlotMap};
 
 use crate::{Load, load::Loads};
 
-/// A shard is left out of balancing if more of its slots than this have no statistics, in percent of an average shard's
-/// slot count.
+/// The limit on a shard's slots without statistics, in percent of an average shard's slot count. A shard above the
+/// limit is left out of balancing.
 const MOST_UNKNOWN_PERCENT: usize = 10;
 
 /// The load of each shard that takes part in balancing, and the share of the total load that it should carry.
@@ -114,7 +114,8 @@ impl Balance {
         })
     }
 
-    /// The shard with the most room below its share of the load, other than the shard `but`.
+    /// The shard whose load is furthest below its fair share, among those that can take slots. The shard `but` is
+    /// excluded.
     pub(crate) fn idlest(&self, map: &SlotMap, but: usize) -> Option<usize> {
         let takers = self.shards().filter(|&shard| shard != but && map.can_take(shard).is_ok());
         takers.max_by(|&one, &other| {

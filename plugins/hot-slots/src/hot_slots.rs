@@ -174,7 +174,7 @@ impl HotSlots {
             return false;
         };
         let why = Why {
-            // The further a shard is above its share, the higher the priority of its moves.
+            // The more a shard's load exceeds its fair share, the higher the priority of moving slots away from it.
             priority: percent.min(f64::from(u16::MAX)) as u32,
             code: "hot",
             text: format!(

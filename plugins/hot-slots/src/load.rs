@@ -16,8 +16,8 @@ impl Loads {
         Self(per_slot(map.snapshot(), load.metric()))
     }
 
-    /// The load of all slots for which `counts` holds. It adds slots in order, so that the same slots
-    /// always give exactly the same sum.
+    /// The total load of the slots for which `counts` returns true. The loads are added in slot order, so the same
+    /// slots always give exactly the same floating-point sum.
     pub(crate) fn sum(&self, counts: impl Fn(usize) -> bool) -> f64 {
         let slots = self.0.iter().enumerate();
         let numbers = slots.filter_map(|(slot, load)| load.filter(|_| counts(slot)));
@@ -43,9 +43,9 @@ impl Loads {
         Some((range, load))
     }
 
-    /// Picks the best range to move from a shard, with a load between `least` and `most`: the shortest range whose load
-    /// is nearly `most`, or else the range with the highest load. The range has at most `slots` slots and satisfies
-    /// `affordable`.
+    /// Picks the best range of slots to move away from a shard. Its load must be between `least` and `most`. It must
+    /// have at most `slots` slots and satisfy `affordable`. The shortest range with a load of nearly `most` wins, or
+    /// else the range with the highest load.
     pub(crate) fn pick(
         &self,
         map: &SlotMap,
@@ -97,15 +97,15 @@ impl Window {
         Self { run, before }
     }
 
-    /// A range of this window's consecutive slots, with its load. It runs from the position `first` up to, but not
-    /// including, the position `end`.
+    /// Returns a range of hash slots within this window (a run of consecutive slots), and the range's load. `first` and
+    /// `end` are positions in the window, and `end` is exclusive.
     fn range(&self, first: usize, end: usize) -> Option<(SlotRange, f64)> {
         let range = self.run.head(end)?.tail(end.checked_sub(first)?)?;
         Some((range, self.before[end] - self.before[first]))
     }
 
-    /// For every slot, the shortest range of slots that ends there and has a load of at least `least`, together with
-    /// that load.
+    /// For each slot, finds the shortest slot range that ends at it and has a load of at least `least`. Returns these
+    /// ranges with their loads.
     fn shortest(&self, least: f64) -> Vec<(SlotRange, f64)> {
         let mut ranges = Vec::new();
         let mut first = 0;
@@ -120,8 +120,8 @@ impl Window {
         ranges
     }
 
-    /// For every slot, finds the longest range that ends at that slot, has a load of at most `most`, and has at most
-    /// `slots` slots. Slots without load at either end of a range are left out.
+    /// Finds candidate slot ranges to move: for each slot, the longest range that ends there. A range may have a load
+    /// of at most `most`, and at most `slots` slots. Slots without load are trimmed from both ends.
     fn fullest(&self, most: f64, slots: usize) -> Vec<(SlotRange, f64)> {
         let mut ranges = Vec::new();
         let mut first = 0;

@@ -41,8 +41,8 @@ impl Load {
         }
     }
 
-    /// The least load that makes a shard worth relieving, unless the settings say otherwise: 1000
-    /// commands per second, a tenth of a processor, 1 MiB per second, 1 GiB, or 100,000 keys.
+    /// The default load below which no slots are moved off a shard. Depending on the metric, it is 1000 commands per
+    /// second, a tenth of a processor, 1 MiB per second, 1 GiB, or 100,000 keys.
     pub fn worth_acting(self) -> f64 {
         match self {
             Load::Ops => 1_000.0,

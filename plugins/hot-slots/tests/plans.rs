@@ -40,8 +40,8 @@ fn hot() -> Snapshot {
 fn the_hot_slots_go_to_the_idlest_shard() {
     let plan = plan("{}", &hot(), &AMPLE);
     let moves: Vec<_> = plan.moves.iter().map(|m| (m.range, m.from_shard, m.to_shard)).collect();
-    // The first move fills at least 80 % of the third shard's spare 4900 commands/s, and the second move 80 % of the
-    // second shard's spare 2100.
+    // The third shard has room for 4900 commands/s, and the first move uses at least 80 % of that. The second shard has
+    // room for 2100, and the second move uses 80 % of that.
     assert_eq!(moves, [(range(100, 104), 100, 102), (range(105, 106), 100, 101)]);
     assert_eq!(
         plan.moves[0].text,

@@ -22,8 +22,8 @@ const NAMES_READ_SINGLY: usize = 8;
 /// The maximum number of sets in one batch update.
 const MAX_TOGETHER: usize = 50;
 
-/// The pauses, in milliseconds, before each check whether a deleted set is gone so that its replacement can be created.
-/// The first check needs no pause, because a round trip has already passed.
+/// A record set can be created only once its deleted predecessor is gone. These are the pauses before each check for
+/// that, in milliseconds. The first check needs no pause, because a round trip has already passed.
 const PAUSES_MS: [u64; 8] = [0, 100, 200, 400, 800, 1_000, 1_000, 1_000];
 
 /// The results of the changes so far.
@@ -241,8 +241,8 @@ fn leaving<'a>(change: &Change, sets: &'a [Set]) -> Option<&'a Set> {
     })
 }
 
-/// Converts an error that occurred after the values were written but before the set was enabled. It becomes an unknown
-/// outcome, so that it does not imply that nothing changed.
+/// Converts an error that occurred halfway: the record set's values were written, but the set was not enabled yet. It
+/// becomes an unknown outcome, because the original error would imply that nothing changed.
 fn half_made(error: Error) -> Error {
     match error {
         Error::Transient(text) | Error::Conflict(text) | Error::NotFound(text) => {

@@ -216,8 +216,9 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
         (None, "DNS.0021" | "DNS.0209" | "DNS.0314") => {
             return Failure::Unsteady(Error::Transient(text));
         }
-        // 0016, 0312, 0335: the set already exists; 0324: too many sets of one key. The other codes mean a conflict
-        // with other sets of the same name, and appear only in some editions of the vendor's error list.
+        // Huawei Cloud's error codes 0016, 0312 and 0335 mean that the record set already exists. 0324 means too many
+        // sets with one name, type and line. The others mean a conflict with other sets of the same name, and appear
+        // only in some editions of the vendor's error list.
         (
             None,
             "DNS.0016" | "DNS.0312" | "DNS.0324" | "DNS.0328" | "DNS.0334" | "DNS.0335"

@@ -6,7 +6,8 @@ use portolan_plugin::lines::Codes;
 const LINES: Codes =
     Codes(["default_view", "Dianxin", "Liantong", "Yidong", "Jiaoyuwang", "Abroad"]);
 
-/// Our code and the service's code for Cuba. It needs its own mapping, because `CU` is China Unicom in Portolan.
+/// Portolan's line code and Huawei Cloud's line code for Cuba. Cuba needs its own mapping, because `CU` is China Unicom
+/// in Portolan.
 const CUBA: (&str, &str) = ("country-CU", "CU");
 
 /// Translates one of Huawei Cloud's DNS line codes to Portolan's code.

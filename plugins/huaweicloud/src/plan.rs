@@ -7,7 +7,7 @@ use portolan_plugin::{
 
 use crate::set::{Place, Set, State, place};
 
-/// What to do for one change.
+/// The write that one record set change needs, if any.
 #[derive(Debug)]
 pub(crate) enum Plan<'a> {
     /// Nothing has to be written.

@@ -1,4 +1,4 @@
-//! Translates record sets between the service's form and ours.
+//! Translates record sets between Huawei Cloud's format and Portolan's.
 
 use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
@@ -57,7 +57,7 @@ impl Item for Set {
     }
 }
 
-/// The state of a set at the service.
+/// The state of a record set at Huawei Cloud DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     /// The set is being served, or will be soon.
@@ -146,11 +146,12 @@ pub(crate) enum Place<'a> {
     Free,
     /// Exactly one record set exists for the key, and the daemon can manage it.
     One(&'a Set),
-    /// The key has an alias or several weighted record sets, which the daemon cannot manage. The text gives the reason.
+    /// This name, type and line has an alias or several weighted record sets, which the daemon cannot manage. The text
+    /// gives the reason.
     Closed(&'static str),
 }
 
-/// Looks up `key` in `sets`, and returns whether it has no record set, one manageable set, or something that the daemon
+/// Classifies what `sets` has under `key`: nothing, one record set that Portolan can manage, or something that it
 /// cannot manage.
 pub(crate) fn place<'a>(key: &RecordKey, sets: &'a [Set]) -> Place<'a> {
     let mut found = Place::Free;

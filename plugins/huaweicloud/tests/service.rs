@@ -175,7 +175,8 @@ async fn one_bad_update_does_not_block_the_others() {
         bench.apply(vec![create(address(&format!("n{n}.example.com"), "192.0.2.1"))]);
     }
     let before: Vec<RecordSet> = (0..3).map(|n| bench.only(&format!("n{n}.example.com"))).collect();
-    // Make one set a system set: the service refuses to write it, but a read does not show that.
+    // Mark one record set as system-owned in the mock DNS service. The service then refuses to write it, although it
+    // looks normal when read.
     let id = before[1].handle.clone();
     bench.vendor.edit(&id, |set| set.system = true);
     let changes = before.into_iter().map(|before| {

@@ -118,7 +118,8 @@ async fn concurrent_identical_write_is_not_an_error() {
     bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(400, &clash)));
     assert_eq!(bench.apply(vec![wanted(1)]), [Ok(Outcome::Already)]);
 
-    // The stub answers that the set already exists but does not store it, so the change must not count as made.
+    // The mock DNS service claims that the record set already exists, but does not actually have it. So the change must
+    // be reported as failed.
     bench.vendor.next(When::Writes, Fault::Refuse(Answer::json(400, &clash)));
     let results = bench.apply(vec![wanted(2)]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
@@ -158,7 +159,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     assert_eq!(bench.read(None).len(), 1_204);
     assert_eq!(bench.reads(since), 4, "the zone, and three pages");
 
-    // For nine names the whole zone is read, not each name.
+    // Changing nine names reads the whole zone once, instead of reading each name.
     let since = bench.now();
     let changes = (2_000..2_009).map(wanted).collect();
     assert_eq!(bench.apply(changes), vec![Ok(Outcome::Applied); 9]);

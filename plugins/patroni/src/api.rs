@@ -194,9 +194,8 @@ impl Status {
     pub(crate) fn store_age(&self) -> Option<u64> {
         let age =
             (self.time_of_day? + DAY_SECONDS - self.dcs_last_seen? % DAY_SECONDS) % DAY_SECONDS;
-        // The age is computed modulo one day, so a slightly negative age looks like almost a day; count it as 0. That
-        // happens when the Patroni member contacts its configuration store (DCS) just after writing the response's
-        // `Date` header.
+        // The age is computed modulo one day, so a slightly negative age looks like almost a day. Count that as 0. It
+        // happens when Patroni contacts its configuration store (DCS) just after writing the response's `Date` header.
         Some(if age + 2 >= DAY_SECONDS { 0 } else { age })
     }
 }

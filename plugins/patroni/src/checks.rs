@@ -40,7 +40,8 @@ fn in_standby_cluster(name: &str) -> String {
     format!("{name} belongs to a standby cluster, which Patroni never promotes")
 }
 
-/// Like [`candidate`], and also checks the cluster's configuration and compares the member with the primary.
+/// Checks that the Patroni member `target` can become the primary. It runs the checks of [`candidate`], checks the
+/// cluster's configuration, and compares `target` with the current primary.
 pub(crate) fn electable(
     target: &Status,
     primary: Option<&Status>,
@@ -61,8 +62,8 @@ pub(crate) fn electable(
     Ok(verdict)
 }
 
-/// Returns a finding if a replica is slow to replay the WAL that it has received. A replica replays all of it before it
-/// takes writes, and Patroni measures its lag by the replayed position.
+/// Reports a PostgreSQL replica that is slow to replay the write-ahead log (WAL) that it has received. A replica must
+/// replay all of it before it accepts writes. Patroni also measures lag by the replayed position.
 pub(crate) fn replay(
     host: &dyn Host,
     url: &str,
@@ -198,8 +199,8 @@ pub(crate) fn store_link(target: &Status, config: &Config) -> Finding {
     Finding::new("store link (read)", state, reason)
 }
 
-/// Returns a finding if the cluster has a member that is not in the setting `nodes`. Patroni may promote it, and
-/// Portolan would not observe it.
+/// Returns a finding if the Patroni cluster has a member that the setting `nodes` does not list. Patroni could promote
+/// that member without Portolan seeing it.
 pub(crate) fn members(cluster: &Cluster, nodes: &[Node]) -> Option<Finding> {
     let stranger = cluster.members.iter().find(|member| {
         !nodes.iter().any(|node| {

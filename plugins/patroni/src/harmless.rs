@@ -1,5 +1,6 @@
-//! Lists the Patroni settings, tags and states that are known not to block the promotion of a replica, or that the
-//! module `checks` evaluates. If a cluster has any other, its readiness is reported as unproven.
+//! Lists the Patroni settings, tags and states that this plugin knows. Each either cannot block the promotion of a
+//! replica, or is evaluated by the module `checks`. If a cluster has an unknown one, its readiness for failover is
+//! reported as unproven.
 
 use portolan_plugin::resource::{Finding, Proof};
 use serde_json::Value;
@@ -43,8 +44,8 @@ fn is_harmless(name: &str, value: &Value) -> bool {
         }
         _ if NUMBERS.contains(&name) => integer(value).is_some(),
         _ => match name.strip_prefix("postgresql.parameters.") {
-            // The primary already runs with the same PostgreSQL parameters, so only parameters that affect standbys
-            // could cause a problem.
+            // Only PostgreSQL parameters that affect standby servers can cause a problem. The others are safe, because
+            // the primary already runs with them.
             Some(parameter) => {
                 word.is_empty()
                     || ![
@@ -62,7 +63,8 @@ fn is_harmless(name: &str, value: &Value) -> bool {
     }
 }
 
-/// Checks that every setting, tag and state of the target is either known to be harmless or `accepted` by the operator.
+/// Checks the settings, tags and status fields of the Patroni node that is to take over. Each must be known to be
+/// harmless, or listed by the operator in `accepted`.
 pub(crate) fn understood(target: &Status, config: &Config, accepted: &[String]) -> Finding {
     let mut sections = vec![
         (String::new(), &config.0),
@@ -101,8 +103,8 @@ pub(crate) fn understood(target: &Status, config: &Config, accepted: &[String]) 
     }
 }
 
-/// Formats a setting for a message. String values are omitted except for tags, because one may be a command with a
-/// password.
+/// Formats a Patroni setting for a message. A string value is omitted, because it may be a command with a password. The
+/// values of `tags.*` settings are always shown.
 fn shown(name: &str, value: &Value) -> String {
     match name {
         "maximum_lag_on_failover" => format!("`{name}: {value}` (by default {USUAL_LAG_BYTES})"),

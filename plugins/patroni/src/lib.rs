@@ -31,7 +31,7 @@ const ADDRESS_KEPT: u32 = 60;
 /// How long the primary's last WAL position stays cached after the last observation, in seconds. An older position
 /// would understate the lag.
 const POSITION_KEPT: u32 = 30;
-/// The cache key of the primary's last WAL position.
+/// The key under which the plugin caches the PostgreSQL primary's last write-ahead log (WAL) position.
 const WRITTEN: &str = "written";
 
 #[derive(Deserialize)]
@@ -101,8 +101,8 @@ fn address(host: &dyn Host, node: &Node, status: &Status) -> Result<Option<Strin
     Ok(found.inspect(|it| host.cache(&key, it, ADDRESS_KEPT)))
 }
 
-/// The latest WAL position in the cluster. Without a primary, it is the highest position seen on the last primary or on
-/// any replica.
+/// The latest position in PostgreSQL's write-ahead log (WAL), as the primary reports it. Without a primary, it is the
+/// highest position seen on the last primary or on any replica.
 fn written(host: &dyn Host, nodes: &[Node]) -> Option<u64> {
     if let Some((_, primary)) = primaries(nodes).first() {
         return primary

@@ -32,8 +32,8 @@ pub(crate) fn complete(host: &dyn Host, nodes: &mut [Node]) -> Result<(), Failur
     Ok(())
 }
 
-/// The name under which `/cluster` lists a node. Failures are cached too, because that request hangs while the member
-/// cannot reach its DCS.
+/// The name under which Patroni's `/cluster` endpoint lists a node. Failures are cached too, because that request hangs
+/// while the node cannot reach its configuration store (DCS).
 fn name_of(host: &dyn Host, node: &Node) -> Result<Result<String, String>, Failure> {
     let [name_key, failure_key] = ["name", "no name"].map(|it| format!("{it} {}", node.url));
     if let Some(reason) = host.cached(&failure_key) {

@@ -1,12 +1,12 @@
-//! Checks whether Patroni's DCS keeps its quorum when a site is lost. Without a quorum, no member can become the
-//! primary.
+//! Checks whether Patroni's configuration store (DCS, such as etcd) keeps its quorum when a site is lost. Without a
+//! quorum, no Patroni member can become the primary.
 
 use portolan_plugin::Host;
 use portolan_plugin::http::{Method, Request};
 use portolan_plugin::resource::{Failure, Finding, Proof, authority, silence};
 
-/// Checks whether a majority of the DCS voters survives the loss of `lost_site`. `sites` and `health_urls` list the
-/// voters in the same order; `health_urls` may be empty.
+/// Checks whether Patroni's configuration store (DCS, such as etcd) keeps a majority of its voters after the loss of
+/// `lost_site`. `sites` and `health_urls` list the voters in the same order. `health_urls` may be empty.
 pub(crate) fn quorum(
     host: &dyn Host,
     sites: &[String],

@@ -15,7 +15,8 @@ fn entry(comment: &Comment) -> String {
     format!("{}: {}", comment.account, comment.content)
 }
 
-/// Adds the server's comments to a set: Portolan's own as its `comment`, and the others as an attribute.
+/// Copies PowerDNS's comments into a record set. The one written by Portolan becomes the set's `comment`. The others
+/// are stored in an attribute.
 pub(crate) fn read(set: RecordSet, standing: &[Comment]) -> RecordSet {
     let ours = standing.iter().find(|it| it.account == ACCOUNT);
     let others = standing.iter().filter(|it| it.account != ACCOUNT).map(entry);

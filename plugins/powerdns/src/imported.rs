@@ -57,9 +57,9 @@ pub(crate) fn lookup(answers: &str) -> String {
     )
 }
 
-/// Reads the imported mapping of networks to ISP lines from the zone's records, as a record set of the pseudo type
-/// `LINES`. The mapping is stored as an index record and several part records. If the index does not match the parts,
-/// the values are marked as disabled.
+/// Reads the imported mapping of networks to ISP lines from the zone, and returns it as a record set of the pseudo type
+/// `LINES`. The zone stores the mapping in several records, plus one index record. If the index does not match those
+/// records, the returned values are marked as disabled.
 pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     let name = name(zone);
     let mut found: Vec<(String, &str)> = stored(rrsets, &name)

@@ -142,7 +142,8 @@ impl Lines {
             for group in nested.iter().rev().flatten() {
                 branch(group, nearest(&group.line).as_ref().unwrap_or(&default));
             }
-            // A set whose line is missing from the settings stays in the record's comment, but gets no branch.
+            // A record set may have an ISP line that is missing from the settings. It stays in the Lua record's
+            // comment, but gets no branch in the Lua code.
             for set in &sets {
                 if let Some(group) = outermost.iter().find(|group| group.line == set.key.line) {
                     branch(group, &served(set));
@@ -167,9 +168,10 @@ impl Lines {
         format!("{} \"{code} return {default}\"", first.key.rtype)
     }
 
-    /// Parses a PowerDNS Lua record into the record sets that it answers with, or `None` if the plugin did not write
-    /// it. The sets are read from the record's leading comment. If the Lua code does not match that comment and the
-    /// current networks, all values are reported as disabled, so that they are written again.
+    /// Parses a PowerDNS Lua record into the record sets that it serves. Returns `None` if this plugin did not write
+    /// the record. The sets are read from the comment at the start of the record. The Lua code may not match that
+    /// comment and the current IP networks of the ISP lines. All values are then reported as disabled, so that they are
+    /// written again.
     pub(crate) fn read(&self, name: &str, content: &str) -> Option<Vec<RecordSet>> {
         let (rtype, code) = content.split_once(' ')?;
         let code = code.strip_prefix('"')?.strip_suffix('"')?;

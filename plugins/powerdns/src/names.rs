@@ -78,9 +78,8 @@ fn add_disabled(rrsets: &mut Vec<RrSet>, found: Vec<Found>) {
         match rrsets.iter_mut().find(|rrset| rrset.rtype == record.rtype) {
             Some(rrset) if rrset.records.iter().any(|it| it.content == disabled.content) => {}
             Some(rrset) => {
-                // A PowerDNS record set that has comments but no records has no TTL yet, so it takes the TTL of the
-                // disabled record being added. Any other set takes the shorter of its own TTL and that record's, as in
-                // a read of the whole zone.
+                // A PowerDNS record set with only comments has no TTL yet, so it takes the TTL of the added record. Any
+                // other set takes the shorter of the two TTLs. A read of the whole zone gives the same result.
                 rrset.ttl = match rrset.records.is_empty() {
                     true => record.ttl,
                     false => rrset.ttl.min(record.ttl),

@@ -30,8 +30,8 @@ impl<'a> Network<'a> {
     }
 }
 
-/// A line followed by the lines that its clients fall back to, without `default`. It is derived from the code alone, so
-/// a country's continent is not included.
+/// Returns an ISP line, followed by the broader lines that its clients fall back to, except `default`. Only the line's
+/// code is used, so a country's continent is not included.
 pub(crate) fn lineage(line: &str) -> Vec<&str> {
     const CHINA: &str = "country-CN";
     const OVERSEAS: &str = "OverSea";
@@ -47,18 +47,18 @@ pub(crate) fn lineage(line: &str) -> Vec<&str> {
     }
 }
 
-/// IP networks of one ISP line that are nested equally deep within the networks of other lines. A client's address can
-/// be matched against all networks of a group in one step.
+/// A group of IP networks with the same ISP line and the same nesting depth. The depth grows when a network lies inside
+/// a network of another line. A client's address can be matched against a whole group in one step.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) line: String,
     pub(crate) networks: Vec<String>,
 }
 
-/// Groups the networks by nesting depth and line. A network is one level deeper than its closest enclosing network, if
-/// that belongs to another line. The deepest group that contains an address therefore has the line of its longest
-/// prefix. A network listed for several lines belongs to the first. `networks` must be ordered by line, and keep their
-/// order.
+/// Groups IP networks by nesting depth and ISP line. A network is one level deeper than its closest enclosing network,
+/// if that is on another line. So the deepest group that contains an address has the line of the longest matching
+/// prefix. A network listed for several lines belongs to the first. `networks` must be ordered by line, and the groups
+/// keep that order.
 pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
     let mut order: Vec<usize> = (0..networks.len()).collect();
     order.sort_unstable_by_key(|&index| {

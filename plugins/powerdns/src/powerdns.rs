@@ -33,7 +33,8 @@ pub struct Settings {
     /// Lines by code, each with its networks.
     #[serde(default)]
     pub lines: BTreeMap<String, Vec<String>>,
-    /// The lines whose networks the daemon writes into each zone.
+    /// The ISP lines whose client networks come from imported data. The daemon writes those networks into each PowerDNS
+    /// zone.
     #[serde(default)]
     pub imported_lines: Vec<String>,
 }
@@ -120,8 +121,8 @@ impl Provider for PowerDns {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        // If the request is for the imported data that maps networks to ISP lines, read the whole zone, because that
-        // data is spread over many names.
+        // A request for the name `imported::name(zone)` asks for the imported data that maps networks to ISP lines.
+        // That data is spread over many names, so read the whole zone.
         let rrsets = match name.filter(|name| *name != imported::name(zone)) {
             Some(name) => read_names(&self.api, host, zone, &[name])?,
             None => read_zone(&self.api, host, zone)?,
@@ -202,8 +203,8 @@ impl PowerDns {
         self.write_one(host, zone, &portion).map(|()| Outcome::Applied)
     }
 
-    /// Writes everything in one request. If the server refuses it, writes name by name. The outer error
-    /// means that nothing was written.
+    /// Sends all record changes to PowerDNS in one request. If the server refuses it, sends one request for each domain
+    /// name. Returns the changes that failed. An `Err` means that nothing was written.
     fn write(&self, host: &dyn Host, zone: &str, portions: &[Portion]) -> Result<Failures, Error> {
         if portions.is_empty() {
             return Ok(Failures::new());

@@ -51,8 +51,8 @@ pub(crate) fn replace(wanted: &RecordSet, current: Option<&RrSet>) -> Write {
     }
 }
 
-/// The write that removes a set's plain records but keeps its comments, for addresses that a Lua record now serves.
-/// `None` if the set has no comments.
+/// Builds the PowerDNS write that removes a set's plain records but keeps its comments. It is used when a Lua record
+/// takes over the addresses. `None` if the set has no comments.
 pub(crate) fn only_comments(wanted: &RecordSet, current: Option<&RrSet>) -> Option<Write> {
     let write = replace(wanted, current);
     // PowerDNS deletes a record set's comments together with its last record, so send the comments even if they have

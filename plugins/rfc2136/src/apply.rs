@@ -27,10 +27,10 @@ const NAMES_AT_ONCE: usize = 200;
 
 /// A change with its index.
 pub(crate) type Numbered<'a> = (usize, &'a Change);
-/// The result of a change, with its index.
+/// The index of a record set change in its batch, and the result of that change.
 pub(crate) type Settled = (usize, Result<Outcome, Error>);
 
-/// The changes of one view of a zone.
+/// Applies record changes to one DNS view of a zone.
 pub(crate) struct Apply<'a> {
     pub(crate) host: &'a dyn Host,
     pub(crate) view: &'a View,
@@ -202,8 +202,8 @@ impl Apply<'_> {
             Standing::AsBefore if stood.iter().any(|other| other.code == CNAME) => {
                 conflict("is a CNAME, which stands alone")
             }
-            // The update's prerequisite failed, but a reread shows no conflict, so the conflicting record has been
-            // removed since. Report the change as stale.
+            // The server refused the DNS update because a prerequisite failed, but reading again shows no conflict. So
+            // the conflicting record has since been removed. Report the change as stale.
             Standing::AsBefore => Ok(Outcome::Stale),
         }
     }

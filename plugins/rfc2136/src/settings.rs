@@ -15,7 +15,8 @@ use crate::view::View;
 
 /// The name of the credential with the TSIG secret for the line `default`.
 const CREDENTIAL: &str = "tsig-key";
-/// The suffixes of the other credentials that the manifest declares, such as `CT` in `tsig-key-CT`.
+/// The suffixes of the additional TSIG credentials in the plugin's manifest. For example, `CT` stands for the
+/// credential `tsig-key-CT`.
 const OTHERS: [&str; 13] =
     ["CT", "CU", "CMCC", "CNEdu", "OverSea", "1", "2", "3", "4", "5", "6", "7", "8"];
 

@@ -53,7 +53,7 @@ impl Write<'_> {
     }
 }
 
-/// The message that makes these changes, or `None` if it would be too long.
+/// Builds the DNS UPDATE message for these writes. `None` if the message would be too long.
 pub(crate) fn message(zone: &str, writes: &[&Write]) -> Option<Vec<u8>> {
     let mut update = Update::of(zone);
     for write in writes {
@@ -64,9 +64,9 @@ pub(crate) fn message(zone: &str, writes: &[&Write]) -> Option<Vec<u8>> {
     }
     // Updates are carried out in order, so records are deleted before others replace them.
     for write in writes.iter().filter(|write| write.deletes()) {
-        // Before a new CNAME, delete all types at the name. In a signed zone, deleting sets one by one leaves their
-        // signatures, and Knot adds no CNAME beside those. Nothing else is lost, because the prerequisites rule out all
-        // other types.
+        // If the update creates a CNAME, first delete all record types at that name at once. In a signed zone, deleting
+        // sets one by one leaves their signatures. The Knot DNS server adds no CNAME beside those. Nothing else is
+        // lost, because the update's prerequisites rule out all other types.
         let makes_room =
             |it: &&Write| it.code == CNAME && it.creates() && it.name() == write.name();
         let clears_name = writes.iter().any(makes_room);
@@ -93,10 +93,9 @@ pub(crate) fn message(zone: &str, writes: &[&Write]) -> Option<Vec<u8>> {
     update.finish()
 }
 
-/// Replaces the nameservers of the zone itself. Servers never delete all of them at once (RFC 2136,
-/// 3.4.2.4), so new ones are added first and unwanted ones deleted one by one. Adding an existing record
-/// does not change the set's TTL at every server, but adding a new one does, so a placeholder is added
-/// and deleted again.
+/// Replaces the NS records at the zone's apex. Servers never delete all of them at once (RFC 2136, 3.4.2.4). So the new
+/// records are added first, and the unwanted ones are deleted one by one. Some servers change the set's TTL only when a
+/// new record is added. To change the TTL, a placeholder record is therefore added and deleted again.
 fn replace_nameservers(update: &mut Update, standing: &Stood, ttl: u32, wanted: &[Vec<u8>]) {
     let name = &standing.set.key.name;
     let passing = (standing.set.ttl != ttl).then_some(PASSING);
@@ -135,15 +134,16 @@ fn require_room(update: &mut Update, write: &Write, writes: &[&Write]) {
     if leaving.is_empty() {
         return update.require_free(write.name());
     }
-    // A new CNAME must be alone at its name. DNS UPDATE has no prerequisite for "nothing remains after these
-    // deletions", so require the absence of each type that is not being deleted.
+    // A new CNAME must be the only record at its name. DNS UPDATE cannot require that "nothing remains after these
+    // deletions". So for each record type that is not being deleted, require that it is absent.
     let others = types().filter_map(code).chain(OTHER_CODES);
     for code in others.filter(|code| *code != CNAME && !goes(*code)) {
         update.require_none(write.name(), code);
     }
 }
 
-/// The writes of each name, in the order in which the names first appear. They may depend on each other.
+/// Groups the writes by domain name, in the order in which the names first appear. The writes within a group may depend
+/// on each other.
 pub(crate) fn by_name<'a>(writes: &[&'a Write<'a>]) -> Vec<Vec<&'a Write<'a>>> {
     grouped(writes.iter().copied(), |one, other| one.name() == other.name())
 }

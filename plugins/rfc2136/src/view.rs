@@ -40,7 +40,7 @@ pub(crate) enum NotMade {
     Unmet,
     /// The server refused something in the message, and applied none of it.
     Refused(Error),
-    /// The failure does not depend on the message's content, so another message would fail too.
+    /// The DNS update failed for a reason unrelated to its content. Any other update would fail too.
     Failed(Error),
 }
 
@@ -109,8 +109,8 @@ impl View {
         }
     }
 
-    /// Reads the sets of a name with ordinary queries. Returns `None` if the answers may not show everything that the
-    /// zone has at the name.
+    /// Reads the record sets at a name with ordinary DNS queries, not a zone transfer. Returns `None` if the answers
+    /// might miss some of the name's records.
     fn plainly(
         &self,
         host: &dyn Host,

@@ -52,7 +52,8 @@ fn names_that_the_daemon_cannot_write_are_left_out() {
     assert_eq!(records[0].name, "www.example.com");
 }
 
-/// Builds the `Write` for a change, taking its `before` as the existing set.
+/// Builds the `Write` for a record set change. Assumes that the server currently holds the change's old data
+/// (`before`).
 fn write(change: &Change) -> Write<'_> {
     let data = |set: &RecordSet| {
         let contents = set.values.iter().map(|value| &value.content);

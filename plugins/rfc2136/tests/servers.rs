@@ -147,7 +147,8 @@ fn change_of_a_set_modified_by_others_is_stale(bench: Bench) {
     assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1", "600 A 192.0.2.99"]);
 }
 
-/// Makes changes while another writer changes the zone between the read and the first update.
+/// Applies `changes` while simulating a concurrent writer. That writer sends `updates` after the provider has read the
+/// zone, just before the provider's first update.
 fn apply_with_slip(
     bench: &Bench,
     updates: &str,
@@ -342,8 +343,8 @@ async fn tsig_errors_of_the_server_are_passed_on() {
     }
 }
 
-/// Checks the authentication errors for a wrong TSIG secret and for an unknown key name. They must contain `of_secret`
-/// and `of_name` respectively.
+/// Checks the authentication errors of the DNS server. The error for a wrong TSIG secret must contain `of_secret`. The
+/// error for an unknown key name must contain `of_name`.
 fn keys_are_told(bench: Bench, [of_secret, of_name]: [&str; 2]) {
     let binding = bench.vendor.wrong_binding();
     let wrong = bench.with(&binding);

@@ -187,8 +187,8 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Records the result of a change that Route 53 has refused. It rereads the affected record sets first, because
-    /// another writer may already have made the same change, or a different one that makes this change outdated.
+    /// Records the result of a change that Route 53 has refused. It first rereads the affected record sets. Another
+    /// writer may already have made the same change, or made this one outdated.
     fn judge(&mut self, number: usize, error: Error) {
         let Some(standing) = self.read_again(number) else {
             return;

@@ -1,10 +1,9 @@
 //! Portolan plugin for Amazon Route 53 (API version 2013-04-01).
 //!
-//! The service has record sets with a routing policy. Simple sets are on the line `default`, and each
-//! set with geolocation routing is on its own line (`line`). [`Route53`] reads them (`list`, `rrset`,
-//! `xml`), plans the writes (`plan`), and makes them in transactions (`apply`). `client` makes the API's
-//! calls and interprets its errors, [`sigv4`] implements its signature, and `escape` handles its escaped
-//! characters.
+//! Route 53 gives each record set a routing policy. Simple sets map to Portolan's ISP line `default`, and each set with
+//! geolocation routing maps to its own line (module `line`). [`Route53`] reads the sets (`list`, `rrset`, `xml`), plans
+//! the writes (`plan`), and makes them in transactions (`apply`). `client` calls the API and interprets its errors.
+//! [`sigv4`] signs the requests, and `escape` handles the API's escaped characters.
 
 mod apply;
 mod client;

@@ -36,7 +36,7 @@ impl Unit {
     }
 }
 
-/// The plan for a list of changes: immediate results, and the writes to send.
+/// How to carry out a list of record changes at Route 53: the results that are known at once, and the writes to send.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     /// The results of the changes that need no write, each with the change's index in the request.
@@ -52,7 +52,7 @@ struct Due<'a> {
     current: Option<&'a RrSet>,
 }
 
-/// Plans these changes. `zone` has all sets of their names.
+/// Plans how to apply `changes`. `zone` must hold all existing record sets at the names that they affect.
 pub(crate) fn plan(changes: &[(usize, &Change)], zone: &[RrSet]) -> Plan {
     let mut plan = Plan::default();
     let mut due = Vec::new();

@@ -28,7 +28,7 @@ const MAX_VALUE: usize = 4_000;
 /// the set and create its successor.
 const MAX_CHARACTERS: usize = 16_000;
 
-/// The binding's settings.
+/// The settings of a provider that uses this plugin to reach Route 53.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {

@@ -189,8 +189,8 @@ impl RrSet {
         lengths.sum()
     }
 
-    /// The element of a batch that creates or deletes the set. The API prescribes the order of its
-    /// children.
+    /// Builds the XML `Change` element that creates or deletes this record set in a Route 53 batch. The API prescribes
+    /// the order of its children.
     pub(crate) fn change(&self, action: &str) -> String {
         let mut change = format!(
             "<Change><Action>{action}</Action><ResourceRecordSet><Name>{}</Name><Type>{}</Type>",

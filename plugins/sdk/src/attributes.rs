@@ -16,9 +16,9 @@ pub use crate::bindings::attributed::exports::portolan::dns::provider::{
 use crate::dns::RecordSet;
 use crate::records::Record;
 
-/// The separator that begins each entry in a record set's `extras` string. An entry for a record's attribute has four
-/// fields: the record's content, and the attribute's name, kind and texts. An entry with an empty content describes how
-/// the whole set is served, such as whether it is proxied.
+/// A record set's `extras` string is a list of entries, and this character begins each one. An entry for a record's
+/// attribute has four fields: the record's content, and the attribute's name, kind and texts. If the content is empty,
+/// the entry describes the whole set, such as whether it is proxied.
 const ENTRY: char = '\u{1e}';
 /// The separator that ends each field of an entry in `extras`.
 const FIELD: char = '\u{1f}';
@@ -159,8 +159,8 @@ impl RecordSet {
     }
 }
 
-/// Whether the record attributes encoded in `extras` have the values that the desired set `wanted` asks for. If `only`
-/// is given, compares just the attributes of the record with that content.
+/// Whether the record attributes encoded in `extras` match those of the desired record set `wanted`. With `only`,
+/// compares just the record that has this content.
 pub(crate) fn are_met(wanted: &RecordSet, only: Option<&str>, extras: &str) -> bool {
     entries(&wanted.extras)
         .filter(|it| !it.0.is_empty() && only.is_none_or(|only| only == it.0))

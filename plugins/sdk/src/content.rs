@@ -11,9 +11,9 @@ use portolan_rdata::{as_written, common, quote, strings};
 
 use crate::names::to_a_labels;
 
-/// The canonical spelling of a content, or what is wrong with it. It covers A, AAAA, CAA, CNAME, MX, NS,
-/// PTR, SRV and TXT; contents of other types are only trimmed. [`all`] covers those too, and makes a
-/// component 25 KB larger.
+/// Returns the canonical spelling of a DNS record's data, or what is wrong with it. It covers A, AAAA, CAA, CNAME, MX,
+/// NS, PTR, SRV and TXT; data of other types is only trimmed. [`all`] covers those too, but makes a plugin 25 KB
+/// larger.
 pub fn canonical(rtype: &str, content: &str) -> Result<String, String> {
     if rtype == "TXT" {
         txt_strings(content)?;
@@ -44,7 +44,7 @@ pub mod all {
 
     pub use portolan_rdata::with_dots;
 
-    /// Like [`canonical`](super::canonical), for all types.
+    /// Like [`canonical`](super::canonical), but supports all DNS record types.
     pub fn canonical(rtype: &str, content: &str) -> Result<String, String> {
         canonical_in(rtype, content, &as_written)
     }

@@ -59,7 +59,7 @@ pub trait Host {
     /// The value that an earlier call cached under this key, if it is still there.
     fn cached(&self, key: &str) -> Option<String>;
 
-    /// Caches a value of up to 4 KiB for later calls of this binding, for `ttl_seconds`.
+    /// Caches a value of up to 4 KiB for `ttl_seconds`. Later plugin calls for the same configured account can read it.
     fn cache(&self, key: &str, value: &str, ttl_seconds: u32);
 
     /// The zone's id or other handle that [`Provider::find_zone`](crate::Provider::find_zone) returned earlier for the
@@ -175,8 +175,8 @@ impl Host for Daemon {
     }
 }
 
-/// The daemon as the host in a WIT world without DNS messages. With [`Daemon`], a component would import the DNS
-/// functions even if it never calls them.
+/// A plugin's interface to the daemon, for WIT worlds in which the plugin cannot send DNS messages. With [`Daemon`],
+/// the plugin would import the DNS functions even if it never calls them.
 pub(crate) struct HttpDaemon;
 
 impl Host for HttpDaemon {

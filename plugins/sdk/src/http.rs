@@ -196,7 +196,7 @@ impl Response {
         }
     }
 
-    /// The error for a throttled request, whatever its status.
+    /// Builds a "rate limit exceeded" error from this response, whatever its HTTP status.
     pub fn throttled(&self, message: String) -> Error {
         Error::Throttled(Throttle { message, retry_after_ms: self.retry_after_ms() })
     }

@@ -34,7 +34,7 @@ fn failed(error: MessageError, effect: Effect) -> Error {
             (Effect::Read, REFUSED) => Error::Auth(refusal.message),
             _ => effect.lost(refusal.message),
         },
-        // Treat an exceeded limit like a lost answer, because the limit may have been hit after the message was sent.
+        // The plugin has hit a limit, possibly after the DNS message was sent. So treat this like a lost answer.
         MessageError::Limit(text)
         | MessageError::Interrupted(text)
         | MessageError::BadSignature(text) => effect.lost(text),

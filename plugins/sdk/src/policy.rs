@@ -25,7 +25,7 @@ pub trait Policy: Sized {
     /// `validate` uses it, too.
     fn new(settings: Self::Settings) -> Result<Self, Error>;
 
-    /// Makes a plan.
+    /// Plans moves of slots.
     fn propose(&self, snapshot: &Snapshot, budget: &Budget) -> Result<Plan, Error>;
 }
 

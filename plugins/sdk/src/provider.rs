@@ -16,8 +16,8 @@ pub type Each<T> = Result<Vec<Result<T, Error>>, Error>;
 
 /// A DNS provider. `wit/dns-0.2.0/provider.wit` defines what each function promises.
 ///
-/// Every call from the daemon runs in a fresh instance of the plugin, with a provider that is made from
-/// the binding's settings for that call alone.
+/// Every call from the daemon runs in a fresh instance of the plugin. Each call builds a new provider from the DNS
+/// account's settings.
 pub trait Provider: Sized {
     /// The binding's settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;

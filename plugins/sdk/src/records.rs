@@ -72,8 +72,8 @@ pub trait Records: Provider {
         name: Option<&str>,
     ) -> Result<Vec<Record>, Error>;
 
-    /// Writes this content and weight, and the set's TTL, to the record `standing`, or adds a record if
-    /// there is none.
+    /// Updates the existing record `standing`, or adds a record if it is `None`. The content and weight come from
+    /// `value`, and the TTL from `set`.
     ///
     /// A new record must be enabled or disabled as `value.enabled` says. An existing record is already in that state,
     /// and must keep it along with everything else that the service stores with it.
@@ -159,8 +159,8 @@ pub fn listed(
     Ok(records)
 }
 
-/// The relative name to use as the service's filter in [`listed`]. `None` for an internationalized name, because a
-/// filter in the wrong form would make its records look deleted.
+/// The name, relative to the zone, by which the DNS service should filter the records for [`listed`]. `None` for an
+/// internationalized name. The service may expect another spelling of it, and its records would then look deleted.
 pub fn name_filter<'a>(zone: &str, name: Option<&'a str>) -> Result<Option<&'a str>, Error> {
     let relative = name.map(|name| relative_name(name, zone)).transpose()?;
     Ok(relative.filter(|name| !is_international(name)))

@@ -99,7 +99,7 @@ impl<P: RecordsProvider + 'static> Guest for ExportedRecords<P> {
     }
 }
 
-/// The provider for the binding of this call.
+/// Creates the DNS provider from the account settings of the current plugin call.
 fn bound<P: RecordsProvider>() -> Result<P, Failure> {
     let settings = serde_json::from_slice(settings::json().as_bytes());
     let settings = settings.map_err(|error| format!("the binding's settings: {error}"));

@@ -45,11 +45,11 @@ pub trait SiteResource: DeserializeOwned {
     /// Lists all instances, as they are now.
     fn observe(&self, host: &dyn Host) -> Result<Vec<Instance>, Failure>;
 
-    /// Checks what a scenario depends on, and changes nothing.
+    /// Checks whether the resource is ready for `scenario`, such as the loss of a site. Changes nothing.
     fn readiness(&self, host: &dyn Host, scenario: &Scenario) -> Result<Assessment, Failure>;
 
-    /// Makes the order's target the only active instance. The daemon repeats the call until it observes the target as
-    /// active.
+    /// Makes the instance named in `order` the only active one. The daemon repeats this call until it sees that
+    /// instance as active.
     fn move_to(&self, host: &dyn Host, order: &Order) -> Result<Outcome, Failure>;
 }
 

@@ -22,8 +22,8 @@ pub fn normalize(zone: &str, wanted: RecordSet, caps: &Caps) -> Result<RecordSet
     normalize_with(zone, wanted, caps, canonical)
 }
 
-/// A function that gives a content its canonical spelling: [`content::canonical`](crate::content::canonical) or its
-/// counterpart in [`content::all`](crate::content::all).
+/// A function that converts the data of a DNS record to its canonical text. It is
+/// [`content::canonical`](crate::content::canonical) or its counterpart in [`content::all`](crate::content::all).
 pub type Canonical = fn(&str, &str) -> Result<String, String>;
 
 /// Like [`normalize`], with the given function for canonical contents, which can cover more record types.
@@ -72,8 +72,9 @@ pub fn normalize_with(
     }
 }
 
-/// Replaces each content of a canonical set with the form in which it will read back, and removes duplicates.
-/// `read_back` gets a type and a content; its error says why the service cannot store the content.
+/// Rewrites each value of a record set as the DNS service will return it, and removes duplicates. `set` must be in
+/// canonical form. `read_back` converts one value, given its record type and content. Its error says why the service
+/// cannot store that value.
 pub fn respell(set: RecordSet, read_back: Canonical) -> Result<RecordSet, Error> {
     let mut values: Vec<RecordValue> = Vec::with_capacity(set.values.len());
     for value in &set.values {
@@ -111,8 +112,8 @@ fn check_key(zone: &str, set: &RecordSet, caps: &Caps) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a provider with these record types can read and write `rtype`. `TYPE` among them stands for
-/// every type that has only a number, such as `TYPE65400`.
+/// Whether a DNS provider that supports `record_types` can read and write the type `rtype`. The entry `TYPE` in that
+/// list covers all types that have only a number, such as `TYPE65400`.
 pub fn holds<T: AsRef<str>>(record_types: &[T], rtype: &str) -> bool {
     let wanted = if is_generic(rtype) { GENERIC } else { rtype };
     record_types.iter().any(|known| known.as_ref() == wanted)
@@ -123,7 +124,8 @@ pub fn holds<T: AsRef<str>>(record_types: &[T], rtype: &str) -> bool {
 pub enum Standing {
     /// The record set at the provider already has the data that the change would write (`after`).
     AsWanted,
-    /// The set matches the change's `before`, so the change can be made.
+    /// The record set at the provider still has the old data that the change expects (`before`). So the change can be
+    /// written.
     AsBefore,
     /// The existing record set matches neither the change's `before` nor its `after` state: another writer has changed
     /// it.
@@ -131,8 +133,8 @@ pub enum Standing {
 }
 
 impl Standing {
-    /// The outcome of a record change that needs no write, because the set is already as desired or has changed since
-    /// it was read. `None` if the change should be written.
+    /// The outcome of a DNS record change if nothing must be written, or `None` if the write is needed. Nothing is
+    /// written if the record set is already as desired, or has changed since it was read.
     pub fn settled(self) -> Option<Outcome> {
         match self {
             Self::AsWanted => Some(Outcome::Already),
@@ -174,8 +176,9 @@ pub fn same(one: &RecordSet, other: &RecordSet) -> bool {
         && one.values.iter().all(|value| other.values.contains(value))
 }
 
-/// The ranks in which changes are applied, lowest first: writes, then deletions. Where a CNAME and other records
-/// replace each other, the old set is deleted right before the new one is written.
+/// The ranks that order DNS record changes. The lowest rank is applied first, and writes come before deletions. The
+/// exception is a CNAME that replaces other records, or the reverse. There, the old record set is deleted right before
+/// the new one is written.
 pub const RANKS: RangeInclusive<u8> = 0..=3;
 
 /// Ranks `change` for the order in which `changes` are applied, lowest first. Where a CNAME replaces other records or

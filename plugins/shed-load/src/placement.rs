@@ -30,7 +30,7 @@ struct Gauge {
     return_limit: Option<Units>,
 }
 
-/// A line, and how many hundredths of its demand each candidate site serves.
+/// An ISP line, and the percentage of its traffic that each candidate site serves.
 pub(crate) struct PlacedLine<'s> {
     pub(crate) line: &'s Line,
     /// The site from which some of this line's demand was last moved away because of overload.
@@ -43,7 +43,8 @@ pub(crate) struct PlacedLine<'s> {
     usual: Vec<u32>,
 }
 
-/// A move of some hundredths of a line's demand from one candidate site to another.
+/// A move of part of an ISP line's traffic from one candidate site to another. `parts` is the amount, in hundredths of
+/// the line's demand.
 #[derive(Clone, Copy)]
 struct Move {
     line: usize,
@@ -86,8 +87,8 @@ impl<'s> Placement<'s> {
         Ok(Self { lines, sites, step })
     }
 
-    /// Moves demand between sites until no overloaded site can shed any more, and no demand can return to its default
-    /// site.
+    /// Moves traffic demand between sites until nothing more can move. Demand leaves overloaded sites, and returns to
+    /// its default site where possible.
     pub(crate) fn settle(&mut self) {
         loop {
             let mut has_moved = false;
@@ -121,8 +122,8 @@ impl<'s> Placement<'s> {
         gauge.limit.map_or(0, |limit| gauge.carried - limit)
     }
 
-    /// How much of an ISP line's demand a candidate site can take, in hundredths of that demand and at most `most`. The
-    /// function `limit` picks which of the site's load limits must not be exceeded.
+    /// What percentage of an ISP line's demand the candidate site `to` can take, up to `most`. A site has several load
+    /// limits, and the function `limit` picks the one to stay within.
     fn room(
         &self,
         line: &PlacedLine<'_>,
@@ -151,7 +152,8 @@ impl<'s> Placement<'s> {
         })
     }
 
-    /// The smallest move that ends a site's overload or, if no single move does, the largest move.
+    /// Picks the next move of traffic away from an overloaded site. It is the smallest move that ends the overload. If
+    /// no single move is enough, it is the largest one.
     fn next_shedding(&self, site: &str) -> Option<Move> {
         let excess = Some(self.excess(site)).filter(|it| *it > 0)?;
         let moves = self.lines.iter().enumerate().filter_map(|(line, placed)| {
@@ -209,8 +211,7 @@ impl<'s> PlacedLine<'s> {
         &self.line.candidates[candidate].site
     }
 
-    /// The first site that gets a smaller share of the ISP line's traffic than Portolan's default steering would give
-    /// it.
+    /// The first site that loses some of this ISP line's traffic, compared with Portolan's default steering.
     pub(crate) fn displaced_from(&self) -> Option<&'s str> {
         let lacking = (0..self.parts.len()).find(|&it| self.parts[it] < self.usual[it]);
         lacking.map(|it| self.site(it))

@@ -15,8 +15,8 @@ fn alone(site: &str) -> Vec<Share> {
     vec![Share { site, weight: 100 }]
 }
 
-/// Builds a service's snapshot. Each line is given as its demand and its candidate sites, one letter each, and starts
-/// at its first candidate.
+/// Builds a service's snapshot for a test. Each entry of `lines` is an ISP line's demand and its candidate sites, one
+/// letter per site. The first candidate serves the line at the start.
 fn service(spread: bool, capacities: &[u32], lines: &[(u32, &str)]) -> Snapshot {
     let sites = SITES.iter().zip(capacities).map(|(code, capacity)| Site {
         code: (*code).to_owned(),
@@ -60,7 +60,8 @@ fn steer(snapshot: &mut Snapshot) -> Proposal {
     proposal
 }
 
-/// Runs the policy, and returns each line's sites and weights as text, such as `a100 a75+b25`.
+/// Runs the policy, and returns its result as text. In `a100 a75+b25`, site `a` serves the first ISP line, and `a` and
+/// `b` share the second with weights 75 and 25.
 fn steered(snapshot: &mut Snapshot) -> String {
     steer(snapshot);
     let text = |line: &Line| {

@@ -127,8 +127,8 @@ impl Records for Volcengine {
             Ok((total, listed.map(|it| it.into_record(zone)).collect()))
         })?;
 
-        // The service returns a weight for every record. Keep it only if the set has several records and load balancing
-        // is on, because it has no effect otherwise.
+        // Volcengine returns a weight for every record. Keep it only if the set has several records and load balancing
+        // is on. Otherwise the weight has no effect.
         let mut balanced: Option<Vec<RecordKey>> = None;
         records::hide_weights(&found, &mut |set| {
             if set.len() > 1 && balanced.is_none() {
@@ -250,7 +250,7 @@ impl Volcengine {
         })
     }
 
-    /// One page of a list, and the number of items on all pages.
+    /// Fetches one page of a list from Volcengine's API. Returns the total number of items on all pages, and the reply.
     fn page(
         &self,
         host: &dyn Host,

@@ -44,8 +44,9 @@ use crate::visitor::Visitor;
 const MOST_FIELDS: usize = 8192;
 /// The maximum length of a field's name, in bytes.
 const LONGEST_NAME: usize = 512;
-/// The nesting limit for a form's JSON members and for its conditional groups of fields (`Case`). No form of the
-/// console is this deep. The limit protects the stack, because writing and dropping JSON recurses.
+/// The maximum nesting depth in a console form. It applies to the JSON built from the form, and to conditional groups
+/// of fields (`Case`). No real form is this deep. The limit prevents a stack overflow, because writing and dropping
+/// JSON is recursive.
 const DEEPEST: usize = 12;
 
 /// The request headers that a form may set. None of them affects authentication or authorization.
@@ -75,8 +76,8 @@ struct Input {
 struct Case {
     select: String,
     is_chosen: bool,
-    /// Whether this group of form fields was active before the edit. A `<select>` turns the group on or off, so this is
-    /// derived from the value that the stored document has for that `<select>`.
+    /// Whether this group of form fields was active before the edit. A `<select>` turns the group on or off. The value
+    /// of that `<select>` in the stored document decides this flag.
     was_chosen: bool,
     /// The index of the enclosing group, if this conditional group of form fields is nested in another.
     within: Option<usize>,
@@ -186,7 +187,8 @@ impl Form {
         Some(self.text(name)).filter(|value| !value.is_empty())
     }
 
-    /// The conditional groups (`Case`) that contain a field, the innermost first.
+    /// The conditional groups of fields (`Case`) that contain this form field, innermost first. Such a group applies
+    /// only if the user has chosen it.
     fn cases_of(&self, input: &Input) -> impl Iterator<Item = &Case> {
         let case = |index: Option<usize>| self.cases.get(index?);
         std::iter::successors(case(input.case), move |inner| case(inner.within))
@@ -226,8 +228,8 @@ impl Form {
             && self.original().as_ref() == Some(document)
     }
 
-    /// Builds the API request that the form's `preview` field names, or else its `request` field. The request body is
-    /// the JSON value `document`, unless the form has an uploaded file or a `body` field.
+    /// Builds the API request for a submitted form. The method and path come from its `preview` field, or else from its
+    /// `request` field. The body is the JSON value `document`, unless the form has an uploaded file or a `body` field.
     pub(crate) fn request(&self, visitor: &Visitor, document: &Value) -> Result<Request, Failure> {
         let wrong = || {
             Failure::field(

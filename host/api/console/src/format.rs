@@ -59,7 +59,7 @@ pub(crate) fn reason(status: String) -> Option<&'static str> {
     status.parse::<http::StatusCode>().ok()?.canonical_reason()
 }
 
-/// Indented JSON, without the named members.
+/// Formats `value` as indented JSON, without the top-level fields in `without`.
 pub(crate) fn json(value: &Value, without: Option<Vec<String>>) -> Result<String, Error> {
     let mut document: serde_json::Value = typed(value)?;
     if let (Some(members), Some(without)) = (document.as_object_mut(), without) {

@@ -1,8 +1,9 @@
 //! The table of the console's pages, with the API requests that each page is built from. Each area of the console
 //! defines its pages in a file of its own.
 //!
-//! Pages take their arguments from the query, never from the path. axum keeps the parameters of a path in the
-//! request's extensions, which go on to the API, whose handlers would take them for their own.
+//! Pages take their arguments from the query, never from the path. axum stores path parameters in the request's
+//! extensions, and the console passes those on to the API. The API's handlers would mistake them for their own path
+//! parameters.
 
 mod adopt;
 mod clusters;
@@ -24,8 +25,8 @@ use serde_json::Value;
 /// An API request that a page is built from: the name under which the template gets the response, and the API path,
 /// with placeholders for the page's query parameters.
 type Source = (&'static str, &'static str);
-/// Derives the names and paths of follow-up requests from a page's first responses. Templates get the results in
-/// `details`.
+/// A function that reads the first API responses of a console page, and returns the names and paths of further
+/// requests. The page's template gets their results in `details`.
 type Details = fn(&Value) -> Vec<(String, String)>;
 
 pub(crate) struct Page {

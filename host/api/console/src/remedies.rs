@@ -4,8 +4,8 @@
 use portolan_types::messages::{Argument, Meaning, WORD};
 use portolan_types::{Joined as _, Message, message};
 
-/// The console's own wording of a daemon message, if there is one. If that message is nested in others, the names that
-/// the outer messages give (such as a zone's) are kept as a prefix.
+/// Returns the web console's own wording of a message from the daemon, if there is one. The message may be wrapped in
+/// others that name its context, such as a zone. Those names are kept as a prefix.
 pub(crate) fn reworded(message: &Message) -> Option<Message> {
     let (mut meaning, mut parts) = (message.meaning()?, Vec::new());
     loop {

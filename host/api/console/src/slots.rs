@@ -43,8 +43,9 @@ pub(crate) fn map(
     Ok(Value::from_serialize(bars))
 }
 
-/// Computes the bars that show each shard's slots. The slot moves of a rebalancing plan override the current owners, so
-/// the before and after pictures do not change while the plan is applied.
+/// Computes the bars that show each shard's slots before or after a rebalancing plan. For the slots that the plan
+/// moves, the owner comes from the plan and not from the cluster. So both pictures stay the same while the plan is
+/// applied.
 fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
     let mut slots = vec![(None, false); SLOTS];
     let mut assign = |text: &str, owner, moves| {

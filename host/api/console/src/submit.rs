@@ -100,8 +100,8 @@ async fn confirm(
     render(visitor, StatusCode::OK, "confirm.html", context).await
 }
 
-/// Sends the form's API request. Returns `None` without sending if the visitor must first review hosts that were just
-/// proposed for a plugin's allowlist.
+/// Sends the form's API request. Returns `None` and sends nothing if new hosts were just proposed for a plugin's
+/// allowlist. The visitor must review those first.
 async fn act(
     api: &Api,
     visitor: &Visitor,

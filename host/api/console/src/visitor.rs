@@ -75,9 +75,9 @@ impl Visitor {
         Ok(request)
     }
 
-    /// Requires an `Origin` header, against CSRF. The API refuses foreign origins but accepts requests without the
-    /// header, for clients other than browsers. Such a request must not change anything when it is authenticated by a
-    /// cookie.
+    /// Requires an `Origin` header, to prevent CSRF. The API refuses foreign origins, but accepts a missing header for
+    /// the sake of non-browser clients. A request that is authenticated by a cookie must not change anything without
+    /// the header.
     pub(crate) fn require_origin(&self) -> Result<(), Failure> {
         match (self.header("origin"), self.header("sec-fetch-site")) {
             (Some(_), None | Some("same-origin")) => Ok(()),

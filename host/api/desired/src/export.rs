@@ -39,8 +39,8 @@ pub(crate) async fn export(context: &Context<'_>) -> Result<StateExport, Desired
     Ok(StateExport { state, left_out, unserved })
 }
 
-/// Adds the record sets of each zone that a provider serves to the zone's entry. Returns the zones that have record
-/// sets but no provider.
+/// Adds each zone's record sets to its entry in the exported desired state, if a DNS provider serves the zone. Returns
+/// the zones that have record sets but no provider.
 async fn add_records(
     context: &Context<'_>,
     zones: &mut Fields,

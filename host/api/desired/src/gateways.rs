@@ -8,8 +8,9 @@ use portolan_dns::{Desired, RecordKey};
 const CHALLENGE: &str = "_acme-challenge.";
 /// How the text of an external-dns ownership record begins, unless it is encrypted.
 const HERITAGE: &str = "heritage=external-dns";
-/// An external-dns ownership record can encode its ISP line in the first label of its name; `LINE` is the prefix of
-/// such a label. `OWNER` is the value for external-dns's `--txt-prefix` that Portolan's manual recommends.
+/// external-dns marks its records with ownership TXT records. The first label of such a record's name can encode an ISP
+/// line, and then starts with `LINE`. `OWNER` is the value that Portolan's manual recommends for external-dns's
+/// `--txt-prefix`.
 const LINE: &str = "_line-";
 const OWNER: &str = "_owner_";
 
@@ -43,9 +44,9 @@ fn is_claim(set: &Desired) -> bool {
             || set.values.iter().any(|it| it.content.contains(HERITAGE)))
 }
 
-/// The names and record types that an ownership TXT record of external-dns marks as owned. For example, a TXT record at
-/// `_owner_a.www` marks the A records of `www`. If no prefix is configured, the TXT record is at `a-www` instead, or at
-/// `www` itself in older versions of external-dns.
+/// external-dns marks the records that it owns with TXT records. This returns the names and record types that one such
+/// TXT record covers. For example, `_owner_a.www` covers the A records of `www`. Without a configured prefix, that TXT
+/// record is named `a-www`. Older versions of external-dns name it just `www`.
 fn claimed(claim: &RecordKey) -> Vec<(String, String)> {
     let pair = |rtype: &str, name: &str| {
         let wildcard = name.strip_prefix("_any.").map(|rest| format!("*.{rest}"));

@@ -23,9 +23,9 @@ pub trait Managed: Resource {
     /// The scope in which roles grant rights on this resource.
     const SCOPE: Scope;
 
-    /// A function that extracts the operator's settings from the resource's API representation, for the audit log.
-    /// `None` if the audit can use the stored document itself, because it has no secrets and no fields that the daemon
-    /// maintains.
+    /// Extracts the operator's settings from the resource's API representation, for the audit log. `None` means that
+    /// the audit log uses the stored document itself. That suits a document without secrets and without fields that the
+    /// daemon maintains.
     const AUDITED: Option<fn(&Self::View) -> Value> = None;
 
     /// A valid `PUT` body, as an example for the API's description.
@@ -80,8 +80,8 @@ pub trait Visitor {
     fn visit<R: Managed>(&mut self);
 }
 
-/// Stores or deletes the API resource, such as a site, that a changed desired-state entry describes. Acts like an API
-/// request with default options.
+/// Applies one changed entry of a desired-state file by storing or deleting its resource, such as a site. It acts like
+/// an API request with default options.
 pub(crate) async fn write<R: Managed>(
     context: &Context<'_>,
     change: &EntryChange,

@@ -38,8 +38,8 @@ pub(crate) struct Plan {
     pub(crate) zones: Vec<ZoneChanges>,
     /// The names of the record sets and services that the request leaves out, and that `prune` would delete.
     pub(crate) unpruned: HashSet<DomainName>,
-    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
-    /// these zones have no provider.
+    /// The zones whose provider entry in the request is invalid. That entry already gets an error, so these zones get
+    /// no second one for lacking a provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
     pub(crate) diff: StateDiff,
 }
@@ -208,9 +208,9 @@ impl Planner<'_> {
         changes
     }
 
-    /// Whether `prune` may delete a stored entry that the desired-state files leave out. It keeps entries that only
-    /// hold the settings of something else, such as a cluster, and entries that are in use. It also keeps services in
-    /// zones that the files do not name, which may belong to another team.
+    /// Whether `prune` may delete a stored entry that the desired-state files leave out. An entry stays if it is in
+    /// use, or only holds the settings of something else, such as a cluster. A service also stays if the files do not
+    /// name its zone. That zone may belong to another team.
     fn is_prunable(&self, section: &dyn Section, entry: &SectionEntry) -> bool {
         let info = section.info();
         let is_named = |zone: &str| self.named_zones.contains(zone);

@@ -36,8 +36,8 @@ pub(crate) async fn rehearse<'a>(
         zones_in_doubt: plan.zones_in_doubt.clone(),
     };
     let (mut taken, mut waiting) = (Vec::new(), steps(plan));
-    // Retry refused steps (groups of writes) until no more of them succeed: the default order cannot satisfy every
-    // validation rule, and a step may succeed after a later one.
+    // Retry the refused steps (groups of writes) until no more of them succeed. The default order cannot satisfy every
+    // validation rule, so a step may succeed only after a later one.
     loop {
         let before = taken.len();
         rehearsal.problems.clear();
@@ -67,8 +67,8 @@ struct Rehearsal<'a> {
     context: &'a Context<'a>,
     plan: &'a Plan,
     problems: Vec<StateProblem>,
-    /// The zones listed by provider entries of the request that turned out to be invalid. Those entries are already
-    /// reported as errors, so these zones get no further error for having no provider.
+    /// The zones that invalid provider entries in the request list. Those entries are already reported as errors. So
+    /// these zones get no second error for having no provider.
     zones_in_doubt: BTreeSet<ZoneName>,
 }
 
@@ -192,8 +192,9 @@ impl Rehearsal<'_> {
         is_unserved
     }
 
-    /// Adds a validation error to the dry run's list of problems. If the DNS name `name` is in use by a stored record
-    /// set or service that the applied files omit, the message adds that `--prune` would delete that set or service.
+    /// Adds a validation error to the dry run's list of problems. The DNS name `name` may be taken by a stored record
+    /// set or service that the applied files omit. In that case, the message adds that `--prune` would delete that set
+    /// or service.
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {
@@ -205,8 +206,8 @@ impl Rehearsal<'_> {
         self.problems.push(StateProblem::new(path, &refusal.at, message));
     }
 
-    /// Returns the problems, except for "no such site" errors about a site whose own entry is already reported as
-    /// invalid.
+    /// Returns the problems that the dry run found. An invalid site entry is reported once: "no such site" errors about
+    /// that site are left out.
     fn into_problems(mut self) -> Vec<StateProblem> {
         let all = self.plan.diff.problems.iter().chain(&self.problems);
         let missing = all.filter_map(|problem| match &problem.path[..] {

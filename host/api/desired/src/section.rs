@@ -47,8 +47,8 @@ pub(crate) struct SectionInfo {
     pub(crate) is_reported: bool,
 }
 
-/// How access to a section of the desired state is checked for a role that is limited to certain names: by an entry's
-/// name, by its zone, or only for the section as a whole.
+/// How a role's name patterns limit its access to a section of the desired state. They match an entry's name or its
+/// zone, or the role needs access to the whole section.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
     /// A role's name patterns do not apply: the role needs rights on the whole access scope.
@@ -75,8 +75,8 @@ impl SectionInfo {
         }
     }
 
-    /// The target of the permission check for viewing this section. Depending on the section, a role needs rights
-    /// either on the whole access scope or on at least one entry name or zone.
+    /// What a role must have rights on to view this section of the desired state. Some sections need rights on the
+    /// whole permission scope. For the others, rights on one entry name or zone are enough.
     pub(crate) fn any_target(&self) -> Target<'static> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -84,8 +84,8 @@ impl SectionInfo {
         }
     }
 
-    /// The object on which a role needs rights to access this desired-state entry: the entry itself by name, the
-    /// entry's zone, or everything in the section's permission scope.
+    /// What a role needs rights on in order to access this desired-state entry. Depending on the section, that is the
+    /// entry's name, the entry's zone, or the whole permission scope.
     pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a SectionEntry) -> Target<'a> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -139,12 +139,12 @@ pub(crate) struct SectionEntry {
     /// [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
-    /// The fields to use when this entry is written to the store. An entry from a request keeps them exactly as given,
-    /// so that list indexes in errors match the request. An entry loaded from the store keeps the fields that `apply`
-    /// must write back unchanged, such as whether a site is drained.
+    /// The fields to write when this desired-state entry is stored. For an entry from a request, they are exactly as
+    /// given, so that list indexes in errors match the request. For an entry from the store, they are the fields that
+    /// `apply` must preserve, such as whether a site is drained.
     pub(crate) written: Fields,
-    /// The revision of the stored document, which an apply uses for compare-and-swap. `None` if the daemon also writes
-    /// to the document, because the revision then changes on its own.
+    /// The revision of the stored document, used for compare-and-swap when the desired state is applied. `None` if the
+    /// daemon also writes to the document, because the revision then changes on its own.
     pub(crate) revision: Option<Revision>,
     /// The entries that depend on this one and keep it from being pruned, such as `the provider ali`.
     pub(crate) users: Vec<Message>,

@@ -122,9 +122,9 @@ impl DesiredState {
         }
     }
 
-    /// Whether `apply` must itself pass the fields of `change` to the audit log. That is so for resources, such as
-    /// webhooks, whose stored document contains secrets or fields that the daemon maintains, and so cannot be logged as
-    /// it is.
+    /// Whether `apply` must itself pass the fields of `change` to the audit log. This is needed when the resource's
+    /// stored document cannot be logged as it is. Such a document (a webhook's, for example) contains secrets or fields
+    /// that the daemon maintains.
     pub fn is_reported(change: &StateChange) -> bool {
         SECTIONS.iter().map(|it| it.info()).any(|it| it.is_reported && it.noun == change.kind)
     }
@@ -227,8 +227,8 @@ impl DesiredState {
         Ok(Context { state, who, providers, is_rehearsal, notes: Arc::default() })
     }
 
-    /// Returns a note for each zone in the request that has desired record sets which are not written at its provider.
-    /// The diff itself would not show this.
+    /// Returns a note for each zone in the request with desired record sets that Portolan does not write to its DNS
+    /// provider. A diff of the desired state alone would not show this.
     async fn refused_sets(&self, who: &Identity, wanted: &Wanted) -> Vec<String> {
         let mut notes = Vec::new();
         for name in wanted.named_zones() {
@@ -247,8 +247,8 @@ impl DesiredState {
         notes
     }
 
-    /// Finds a line source (data that maps IP networks to ISP lines) in the request whose ISP lines are not known yet,
-    /// because its networks have not been downloaded or imported.
+    /// Finds a line source in the request whose networks have not been downloaded or imported yet. A line source maps
+    /// IP networks to ISP lines. Without its networks, its ISP lines are not known.
     async fn awaited_source(&self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
         let Some(sources) = wanted.sections.get(LINE_SOURCES).filter(|it| !it.is_empty()) else {
             return Ok(None);

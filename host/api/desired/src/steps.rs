@@ -14,7 +14,8 @@ use crate::sections::{SECTIONS, SERVICES, domain_of, is_watching};
 /// The approximate size in bytes of one atomic batch of record sets in a desired-state apply, including their history.
 const STEP_BYTES: usize = 256 << 10;
 
-/// One write of an apply: either one entry of the desired state, or some record sets of one zone.
+/// One of the writes that apply a desired-state request. It stores either one entry of the request, or some record sets
+/// of one zone.
 pub(crate) enum Action<'a> {
     SectionEntry(&'a EntryChange),
     Sets(&'a ZoneChanges, Vec<&'a SetDiff>),

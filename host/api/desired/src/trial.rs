@@ -22,8 +22,8 @@ pub(crate) struct Reach {
     /// Whether external DNS providers may be called. False for a request whose desired state cannot be applied, because
     /// such a request must not send credentials anywhere.
     pub(crate) remote: bool,
-    /// Whether the embedded DNS server is asked which ISP lines it knows. False while a data source that maps networks
-    /// to ISP lines is still empty, because the server does not know that source's lines yet.
+    /// Whether to ask the embedded DNS server which ISP lines it knows. False while any list of IP networks with their
+    /// ISP lines is still empty. The server does not know that list's lines yet.
     pub(crate) local_lines: bool,
 }
 

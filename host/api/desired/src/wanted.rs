@@ -21,8 +21,8 @@ pub(crate) struct Wanted {
     /// The desired record sets of each zone for which the request has a list of records.
     pub(crate) records: BTreeMap<ZoneName, WantedRecords>,
     pub(crate) problems: Vec<StateProblem>,
-    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
-    /// these zones have no provider.
+    /// The zones whose provider entry in the request is invalid. That entry already gets an error, so these zones get
+    /// no second one for lacking a provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
 }
 

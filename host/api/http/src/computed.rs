@@ -27,8 +27,8 @@ pub(crate) async fn encoded<T: Send + 'static>(
     if bytes <= SHORT {
         return Ok(encode());
     }
-    // Encode in a separate task, so that the encoder's permit is always released. A response body is not polled while
-    // its client does not read, and would keep the permit.
+    // Encode in a separate task, so that the permit from `ENCODERS` is always released. A response body is not polled
+    // while its client is not reading. Encoding inside the body would hold the permit all that time.
     let task = AbortOnDropHandle::new(tokio::spawn(async {
         let turn = ENCODERS.acquire().await;
         computed(move || {

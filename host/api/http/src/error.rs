@@ -33,8 +33,8 @@ pub struct ApiError {
     /// Where in the request the error is: a position such as `line 1 column 8`, a field's path or a record's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// The path of the invalid field, such as `[1].x`. Given when the error's location, `at`, does not name the field,
-    /// but only a line and column or the whole query string.
+    /// The path of the invalid field, such as `[1].x`. It is set when `at` does not name the field, because `at` is
+    /// only a line and column or the whole query string.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
     /// The oldest revision from which a watch can begin.
@@ -46,8 +46,8 @@ pub struct ApiError {
     pub(crate) fuller: Option<Box<FullerError>>,
 }
 
-/// A detailed error that names a cluster. It travels in the response's extensions, and replaces the response if the
-/// client may read that cluster.
+/// A more detailed version of an error, which names a cluster. It is carried in the HTTP response's extensions. If the
+/// client may read that cluster, it gets this error instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FullerError {
     pub(crate) cluster: String,

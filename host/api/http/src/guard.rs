@@ -27,8 +27,8 @@ pub(crate) struct Guard {
     pub(crate) scope: Scope,
     verbs: Vec<(Method, Verb)>,
     item: Item,
-    /// The kinds of access (read, write) for which the handler, not the guard, determines the request's zone and checks
-    /// the client's rights on it.
+    /// The kinds of access (read, write) whose per-zone check is left to the route's handler. For these, the handler
+    /// finds the request's zone and checks the client's rights on it.
     handler_decides: &'static [Verb],
     download: Option<Download>,
     member: Member,
@@ -47,9 +47,9 @@ enum Item {
     ZoneQuery,
     /// The cluster is named by the path parameters `{namespace}` and, optionally, `{cluster}`.
     Cluster,
-    /// The access check in front of the handler does not find out which item the request accesses. The item is a KV key
-    /// in the path or body, or the site whose addresses a router reports. The handler itself must check the client's
-    /// rights on that item.
+    /// The generic access check does not know which item the request accesses. So the handler itself must check the
+    /// client's rights on that item. The item is a KV key in the path or body, or the site whose addresses a router
+    /// reports.
     Unread,
 }
 
@@ -170,8 +170,8 @@ impl Guard {
         Ok(Admitted { permit: Some(permit), identity, is_change: verb == Verb::Write, supervisor })
     }
 
-    /// Creates the `Supervisor` that audits a request and rechecks its client's rights, if the request needs one. For
-    /// changes and backups, the leader confirms the client's rights; other reads rely on this member's copy of the
+    /// Creates the request's `Supervisor`, if it needs one. A supervisor audits the request and rechecks the client's
+    /// rights. For changes and backups, it asks the Raft leader. For other reads, it uses this member's copy of the
     /// tokens.
     fn supervisor(
         &self,
@@ -283,8 +283,8 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        // A successful request that writes nothing to the store is normally audited as "changed nothing". Exempt
-        // membership changes and commands to databases, because they act outside the store.
+        // If a successful request writes nothing to the store, its audit entry normally says "changed nothing". That
+        // would be wrong for membership changes and for commands to databases, which act outside the store.
         let has_effect = verb != Verb::Write
             || self.scope == Scope::Members
             || self.scope == Scope::Shards && request.method() == Method::POST;

@@ -1,10 +1,9 @@
 //! Refuses requests from pages of other sites, by `Host` and `Origin`.
 //!
-//! A request must name an address or a host name of this member in `Host`, and must come either from no web page or
-//! from a page that was served under that name. The reason is that an operator's browser sends requests to the listener
-//! for any page that it shows. `Origin` and `Sec-Fetch-Site` normally reveal a foreign page, but not with DNS
-//! rebinding, where a website points its own host name at this member's address. Then only `Host` names the foreign
-//! website.
+//! The `Host` header must name an address or a host name of this member. A request from a web page must also come from
+//! a page served under that name. This is needed because any page in an operator's browser can send requests to this
+//! member. `Origin` and `Sec-Fetch-Site` normally reveal a foreign page. They do not with DNS rebinding, where a
+//! website points its own host name at this member's address. Then only `Host` names the foreign website.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -196,8 +195,8 @@ fn is_localhost(ip: IpAddr) -> bool {
     ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST
 }
 
-/// The hosts that the request names: in `Host`, and in its target if that is an absolute URL, as it always is
-/// in HTTP/2. Only an HTTP/1.0 client may name none, and no browser is one.
+/// Returns the host names in a request: its `Host` header, and the host of its URL if that is absolute. In HTTP/2 the
+/// URL is always absolute. Only an HTTP/1.0 request may have no host, and browsers do not use HTTP/1.0.
 fn asked(request: &Request) -> Result<Vec<HostName>, ApiError> {
     let mut headers = request.headers().get_all(header::HOST).iter();
     let (host, second) = (headers.next(), headers.next());

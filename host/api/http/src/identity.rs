@@ -74,7 +74,8 @@ impl Client {
         // requests.
         let share = self.memory.as_ref().map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
         let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..])
-            // A zone file with `$GENERATE` also expands. Detect it in any letter case and text encoding.
+            // Like a compressed file, a zone file with `$GENERATE` can grow a lot when it is read. Detect it in any
+            // letter case and text encoding.
             || file.split(|it| *it == b'$').skip(1).any(|after| after.iter().find(|it| **it != 0).is_some_and(|it| it.eq_ignore_ascii_case(&b'g')));
         let bytes = if is_packed { share } else { share.min(GROWTH * file.len()) };
         self.reserve(bytes).await
@@ -94,7 +95,8 @@ impl Client {
         }
     }
 
-    /// Adds to the audit entry a change that the stored documents do not show. `None` stands for no value.
+    /// Adds a change to this request's audit entry by hand, for a change that comparing the stored documents would not
+    /// reveal. `None` as `before` or `after` means no value.
     pub(crate) fn changed(&self, what: &str, before: impl Serialize, after: impl Serialize) {
         if let Some(supervisor) = &self.supervisor {
             supervisor.edit(|it| it.entry.compare(what, || (json!(before), json!(after))));

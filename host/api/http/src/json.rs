@@ -31,7 +31,8 @@ const UNWEIGHED: usize = 512;
 /// If receiving a body takes longer than this, the client's rights are checked again.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// A request's body as JSON. Fails in the native form if it does not match `T`.
+/// A request body that is parsed as JSON. A body that does not match `T` is rejected in the error format of Portolan's
+/// own API.
 #[derive(Debug)]
 pub(crate) struct Json<T>(pub(crate) T);
 

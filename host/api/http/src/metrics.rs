@@ -38,8 +38,8 @@ pub(crate) async fn raft(State(state): Shared) -> Response {
     raft_json(&state.member)
 }
 
-/// Whether the headers alone ask for JSON: they declare a JSON body, or accept JSON by name with at least the
-/// quality of text.
+/// Whether the request's headers ask for JSON. Either `Content-Type` is JSON, or `Accept` names JSON explicitly and
+/// ranks it at least as high as the text formats.
 fn prefers_json(headers: &HeaderMap) -> bool {
     let declared = headers
         .get(header::CONTENT_TYPE)

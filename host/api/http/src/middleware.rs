@@ -175,8 +175,8 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
     }
 }
 
-/// Replaces an error response by its attached, more detailed version, if there is one and the client may read the
-/// cluster that the details name.
+/// An error response may carry a more detailed version that names a database cluster. Returns that version if the
+/// client may read the cluster, and otherwise the original response.
 fn told_to(client: &Identity, mut answer: Response) -> Result<Response, ApiError> {
     let may_read =
         |it: &FullerError| client.may(Scope::Shards, Verb::Read, Target::One(&it.cluster)).is_ok();

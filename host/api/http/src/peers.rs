@@ -64,7 +64,8 @@ pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Respo
     switching_to_peer(StatusCode::SWITCHING_PROTOCOLS)
 }
 
-/// Serves an upgraded peer connection. It counts as idle, and can be evicted, until the peer sends its first bytes.
+/// Serves a connection from another member after its HTTP upgrade. Until that member sends its first bytes, the
+/// connection counts as idle and may be closed to make room.
 fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) -> BoxFuture<'_, ()> {
     // Boxing the future makes it compile in this crate, which is optimized for speed.
     Box::pin(async move {

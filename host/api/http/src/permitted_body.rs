@@ -78,8 +78,8 @@ fn unsent(status: StatusCode) -> ApiError {
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, "unknown_outcome", text)
 }
 
-/// What a response holds until it is sent: its memory reservation and the request's concurrency permit. The permit is
-/// kept because the client's memory counter may be discarded once the client has no permits.
+/// What a response holds until it is sent: its memory reservation and the request's concurrency permit. Keeping the
+/// permit keeps the client's memory counter alive. That counter may be discarded once the client has no permits.
 type Held = Arc<(RequestMemory, Option<Permit>)>;
 
 struct CountedBody {

@@ -107,8 +107,8 @@ async fn view(
             previous: trusted.previous,
         }),
         elsewhere: match held {
-            // `held` is set if this view describes a plugin version that awaits approval. Leave `elsewhere` (the
-            // members that run another version) empty in that case: it applies only to the running version.
+            // `elsewhere` lists the members that run another version of the plugin. It applies only to the running
+            // version, so leave it empty for a version that awaits approval (`held` is set).
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
@@ -164,8 +164,8 @@ pub(crate) async fn accept(
     Params(Choice { digest, force }): Params<Choice>,
 ) -> Result<AcceptedReply, ApiError> {
     state.plugins.check_mode()?;
-    // Also allow the digest of the version that is already running. An operator sends that digest to keep this version
-    // instead of updating to the one bundled with the program.
+    // Also accept the digest of the plugin version that already runs. An operator sends it to stay on that version, and
+    // not update to the one bundled with Portolan.
     let running = state.plugins.record(&name).map(|it| it.digest);
     let running =
         running.filter(|it| digest.len() >= SHORT_DIGEST && it.to_string().starts_with(&digest));

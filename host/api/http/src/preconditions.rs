@@ -101,8 +101,8 @@ impl Preconditions {
         Ok(!self.if_none_match_holds(current))
     }
 
-    /// Makes a change if the conditions hold. `current` reads the document's revision. `change` gets the revision that
-    /// the document must have, and fails with 412 if it has another.
+    /// Makes a change if the request's HTTP preconditions hold. `current` reads the document's revision. `change` gets
+    /// the expected revision, and fails with 412 if the document has another.
     pub(crate) async fn apply<T, E, R, C>(
         &self,
         current: impl Fn() -> R,

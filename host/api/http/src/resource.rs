@@ -23,8 +23,8 @@ use crate::{ApiError, ApiState, Shared};
 
 /// Access checks for a resource, in addition to the guard's check of its scope.
 pub(crate) trait Rights<R: Managed>: 'static {
-    /// The operations (read, write) whose per-zone permission check is left to this trait's methods. For these
-    /// operations, the route does not reject a role that has access to only some zones.
+    /// The operations (read, write) for which this trait's methods check the permission for each zone. For these
+    /// operations, the route lets a role through even if it may access only some zones.
     const HANDLER_DECIDES: &[Verb] = &[];
 
     /// Redacts a resource for a client. Returns `None` if the client may not see it at all.
@@ -47,8 +47,8 @@ pub(crate) struct ByScope;
 
 impl<R: Managed> Rights<R> for ByScope {}
 
-/// An access check that requires write access to plugins if a change allows the resource's plugin to contact new hosts,
-/// or changes how hosts are reached.
+/// An access check for API resources that use a plugin. A change needs write access to plugins if it lets the plugin
+/// contact new hosts, or changes how hosts are reached.
 pub(crate) struct ByGrants;
 
 impl<R: Managed> Rights<R> for ByGrants {

@@ -1,9 +1,8 @@
 //! The table of routes: each route's path, scope and handlers, and the OpenAPI details that the handlers' types do not
 //! show.
 //!
-//! This crate is compiled with optimization for speed, but only the KV routes need that. The functions that list all
-//! other routes are `#[inline]`, which moves the compilation of their handlers into the binary's crate, where they are
-//! optimized for size.
+//! This crate is optimized for speed, but only the KV routes need that. So the functions that list all other routes are
+//! `#[inline]`. Their handlers are then compiled in the binary's crate, which is optimized for size.
 
 mod clusters;
 mod dns;

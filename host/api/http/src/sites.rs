@@ -93,8 +93,8 @@ pub(crate) async fn act(
     Params(ExpectedStep { mut step }): Params<ExpectedStep>,
 ) -> Result<Json<PlanView>, ApiError> {
     let plans = &state.sites.plans;
-    // If the request names no step of the site's evacuation or return plan, pin the action to the current step. The
-    // audit entry names that step, so the action must not apply to a later one if the plan advances meanwhile.
+    // If the request names no step, use the current step of the site's evacuation or return plan. The audit entry names
+    // that step. The action must not hit a later one if the plan advances meanwhile.
     if step.is_none()
         && matches!(action, PlanAction::Skip | PlanAction::Approve | PlanAction::Reject)
     {

@@ -21,7 +21,7 @@ use prometheus::Registry;
 use crate::http_metrics::HttpMetrics;
 use crate::{ContractSecret, Hosts};
 
-/// The argument in which a handler gets the state.
+/// The argument type through which an HTTP handler gets the shared `ApiState`.
 pub(crate) type Shared = State<Arc<ApiState>>;
 
 /// The daemon's components that handlers use, as one immutable value behind an `Arc`. A handler that writes gets its
@@ -71,8 +71,8 @@ pub struct ApiState {
 }
 
 impl ApiState {
-    /// A copy of the state whose components write through `member`, the store handle of one request. Only the
-    /// components that routes of `scope` use are rebuilt.
+    /// Copies the API state for one request. The copy's components write through `member`, which is that request's
+    /// handle to the store. Only the components needed by the routes of `scope` are rebuilt.
     pub(crate) fn through(&self, member: Member, scope: Scope) -> Self {
         let kv = Arc::new(self.kv.through(&member));
         // KV routes use only `kv`, so skip rebuilding the other components: the allocations would slow these routes

@@ -1,5 +1,6 @@
-//! Finds the key or zone that a request accesses when the request is refused before its handler runs, so that the error
-//! can name exactly the right that the client lacks. This affects only the error's wording, never the access decision.
+//! Finds the key or zone that a refused request wanted to access, when the refusal comes before the handler runs. The
+//! error can then name exactly the right that the client lacks. This affects only the error's wording, never the access
+//! decision.
 
 use axum::extract::Request;
 use percent_encoding::percent_decode_str;

@@ -22,12 +22,12 @@ use crate::audited::{Audited, changes_rows, summarise};
 /// Rechecks the client's rights on each write of one request, and collects the request's audit entry.
 pub(crate) struct Supervisor {
     access: Arc<Access>,
-    /// The client's token and role, as conditions for each write. `None` if the client's rights do not come from the
-    /// store.
+    /// The stored token and role of the API client. Each write commits only if they are unchanged. `None` if the
+    /// client's rights do not come from the store.
     clearance: Option<Clearance>,
-    /// If set, this handle to the Raft group is used to confirm the client's permissions with the leader before the
-    /// handler runs. Handlers that change the membership or call database nodes or DNS providers need that, because
-    /// they act outside a transaction. `None` for KV writes, whose transactions check the permissions.
+    /// If set, the client's permissions are confirmed with the Raft leader through this handle before the handler runs.
+    /// This is needed for handlers that act outside a transaction: they change the membership, or call database nodes
+    /// or DNS providers. `None` for KV writes, whose transactions check the permissions.
     confirms: Option<Member>,
     record: Mutex<Option<Audited>>,
 }
@@ -85,8 +85,8 @@ impl Supervisor {
         };
         let began = Instant::now();
         match self.handle(member).txn(Txn::new()).await {
-            // If the outcome of the rights check is unknown, report "no leader" instead: the check writes nothing, so
-            // the request has certainly changed nothing.
+            // An empty transaction checks the client's rights. If its outcome is unknown, report "no leader" instead of
+            // "unknown outcome". The check writes nothing, so the request has certainly changed nothing.
             Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. }) => {
                 let waited_ms = began.elapsed().as_millis() as u64;
                 Err(StoreError::NoLeader { waited_ms }.into())
@@ -122,7 +122,8 @@ impl WriteHook for Supervisor {
         next: Committer<'a>,
     ) -> BoxFuture<'a, Result<Revision, StoreError>> {
         Box::pin(async move {
-            // Update the audit entry before the commit, which still happens if the client disconnects meanwhile.
+            // Update the audit entry before the commit, because the commit goes ahead even if the client disconnects
+            // meanwhile.
             let mut earlier = None;
             self.edit(|record| {
                 earlier = Some(Box::new(record.entry.clone()));

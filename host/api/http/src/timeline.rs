@@ -115,9 +115,9 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    // Read the status monitor before the timeline. A period without a leader, in which no events were recorded, is
-    // reported by the monitor only until it is stored in the timeline. Reading in this order ensures that at least one
-    // of the two shows that period.
+    // Read the status monitor before the timeline. No events are recorded while the group has no leader. The monitor
+    // reports such a gap only until the timeline has stored it. With this order, at least one of the two reads shows
+    // the gap.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     let page = computed(move || {
@@ -161,8 +161,8 @@ fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
             (Scope::Dns, Target::All)
         }
         EntryKind::Database if name.contains('/') => (Scope::Shards, Target::One(name)),
-        // A timeline entry of the kind `Database` that names no cluster needs rights on sites. It is about a database
-        // that a plugin moves between sites, or about a site that holds a cluster's nodes.
+        // This entry names no cluster, so reading it needs the right to read sites. It is about a database that a
+        // plugin moves between sites, or about a site with a cluster's nodes.
         EntryKind::Database => (Scope::Sites, Target::All),
         EntryKind::Member => (Scope::Members, Target::All),
         EntryKind::Plan => (Scope::Sites, Target::All),

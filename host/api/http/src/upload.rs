@@ -127,14 +127,14 @@ pub(crate) struct Upload {
     /// The first frame, which was read from `body` early to see whether the body is complete.
     first: Option<Result<Frame<Bytes>, hyper::Error>>,
     body: Option<Incoming>,
-    /// A token that is cancelled once the response is decided. Set only if the client sent `Expect: 100-continue`. The
-    /// code that reads and discards an unused request body waits for this token, because reading earlier would send
-    /// `100 Continue`.
+    /// A token that is cancelled once the response is decided. Set only if the client sent `Expect: 100-continue`. An
+    /// unused request body is read and discarded only after that. Reading it earlier would send `100 Continue`.
     answered: Option<CancellationToken>,
 }
 
 impl Upload {
-    /// Wraps a request's body. The returned guard is to be dropped once the answer is decided.
+    /// Wraps a request's body. A guard is returned if the client sent `Expect` and so waits before uploading. Drop the
+    /// guard once the response is decided.
     pub(crate) fn of(request: Request<Incoming>) -> (Request<Body>, Option<DropGuard>) {
         let waits = request.headers().contains_key(header::EXPECT);
         let answered = waits.then(CancellationToken::new);

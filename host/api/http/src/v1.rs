@@ -1,5 +1,5 @@
-//! The CocoaSyncer-compatible `/v1` routes, through which monitors and other DNS nodes read this member's state and
-//! push theirs.
+//! The `/v1` routes, which serve the API of CocoaSyncer, an earlier DNS failover tool. Monitors and other DNS nodes use
+//! them to read this member's state and to push their own.
 //!
 //! `getClusterInfo` and `updateClusterInfo` require this member's secret, always answer HTTP 200, and report the result
 //! in `statusCode`. The badge and the status page can be made public, so they show nothing secret.
@@ -28,8 +28,9 @@ use crate::{ApiError, ApiState, Shared, json};
 const BODY_LIMIT: usize = 4 << 20;
 const EXPECTED: &str = r#"{"cocoaSecret":"<secret>","cocoaBasic":{...}}"#;
 
-/// Converts an error for which the CocoaSyncer-compatible `/v1` API has no code. `statusCode` is the error's HTTP
-/// status, and `statusString` is Portolan's message.
+/// Builds an error response of the `/v1` API, which imitates the earlier DNS failover tool CocoaSyncer. It is used for
+/// errors that have no code in that API. `statusCode` is the error's HTTP status, and `statusString` is Portolan's
+/// message.
 pub(crate) fn failed(error: ApiError) -> Response {
     respond(NodeAnswer {
         status_string: error.sentence().into_owned(),
@@ -46,7 +47,8 @@ pub(crate) fn describe(operation: &mut Operation<'_>) {
     operation.answers::<NodeAnswer>(200);
 }
 
-/// `POST /v1/getClusterInfo`: this member's view of the DNS nodes and services, in CocoaSyncer's format.
+/// `POST /v1/getClusterInfo`: this member's view of the DNS nodes and services. The format is that of CocoaSyncer, an
+/// earlier DNS failover tool whose API Portolan also serves.
 pub(crate) async fn get_cluster_info(State(state): Shared, request: Request) -> Response {
     let answer = answer_info(&state, request).await;
     answer.map_or_else(failed, respond)
@@ -65,8 +67,9 @@ async fn answer_info(state: &ApiState, request: Request) -> Result<NodeAnswer, A
     Ok(NodeAnswer { cocoa_basic, ..NodeAnswer::new(code) })
 }
 
-/// `POST /v1/updateClusterInfo`: stores the nodes, services and DNS platforms that another CocoaSyncer-compatible node
-/// sends. A [`DeploymentRole::Leader`] refuses the request, as a CocoaSyncer leader does.
+/// `POST /v1/updateClusterInfo`, from the API of CocoaSyncer (an earlier DNS failover tool). Stores the nodes, services
+/// and DNS platforms that another node sends. A [`DeploymentRole::Leader`] refuses the request, as a CocoaSyncer leader
+/// does.
 pub(crate) async fn update_cluster_info(State(state): Shared, request: Request) -> Response {
     let answer = apply_push(&state, request).await;
     answer.map_or_else(failed, respond)

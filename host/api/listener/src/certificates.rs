@@ -135,8 +135,8 @@ struct SniResolver {
 
 impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // A member that joins, or a group that adds this daemon, trusts only the group's own certificate authority. So
-        // show such callers the group's certificate, not the one that the operator has configured.
+        // Present the group's certificate, not the operator's, to a member that is joining or a group that is adding
+        // this daemon. Those callers trust only the group's own certificate authority.
         let by_member = hello.server_name().is_some_and(is_between_members);
         match &self.operator {
             Some(operator) if !by_member => Some(Arc::clone(operator)),

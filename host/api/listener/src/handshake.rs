@@ -104,16 +104,17 @@ pub fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     connection.alpn_protocol() == Some(b"h2".as_slice())
 }
 
-/// How many connections each IPv6 address may still open after other addresses in its /64 have used up that network's
-/// connection limit.
+/// An IPv6 /64 network has one shared connection limit. Once that is reached, each address in the network may still
+/// open this many connections.
 const RESERVED: usize = 4;
 /// The hard cap on connections from one IPv6 /64, as a multiple of the normal limit. Once a /64 reaches the normal
 /// limit, each address in it may still open a few connections (`RESERVED`). Without this cap, one host could open any
 /// number by changing its address.
 const CROWDED: usize = 4;
 
-/// Limits connections, such as those still in their handshake, per network (an IPv4 address or an IPv6 /64). One
-/// abusive client thus leaves room for other networks, and a few connections for each of its neighbours.
+/// Limits the connections from each network (an IPv4 address or an IPv6 /64), such as those still in their handshake.
+/// So one abusive client cannot lock out other networks. Other addresses in its own network still get a few connections
+/// each.
 #[derive(Clone)]
 pub struct NetworkLimiter {
     /// The maximum number of connections from one network.

@@ -64,7 +64,8 @@ impl Table {
 }
 
 impl Slots {
-    /// Creates slots for as many connections as `limit` returns at any time.
+    /// Creates an empty table of connection slots. `limit` returns the current maximum number of connections, and is
+    /// called for each new one.
     pub fn new(limit: fn() -> usize) -> Arc<Self> {
         let table = Mutex::default();
         Arc::new(Self { limit, table })
@@ -138,8 +139,9 @@ impl Slot {
         self.occupy(|table| table.busy < table.limit - table.limit.div_ceil(SPARE))
     }
 
-    /// Marks the connection as busy with a request that may use the listener's reserved connection slots: one from
-    /// another member, a health probe, or an already admitted request. Returns `None` if the connection was evicted.
+    /// Marks the connection as busy with a request that may use the listener's reserved connection slots. Such requests
+    /// are those from other members, health probes, and requests that were already admitted. Returns `None` if the
+    /// listener has evicted the connection.
     pub fn for_member(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|_| true)
     }

@@ -192,7 +192,7 @@ impl ClientConnection<'_> {
             self.command_by.get_or_insert(Instant::now() + self.session.server.client_timeout);
         }
         if input.len() >= CHUNK_BYTES {
-            // A long pipeline must not hold up the other clients.
+            // Yield, so that a client with many pipelined commands does not delay the other clients.
             yield_now().await;
         }
         Ok(())

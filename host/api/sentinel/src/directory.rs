@@ -44,8 +44,9 @@ impl MasterDirectory {
         }
     }
 
-    /// The table of replica sets to answer from, or `None` without recent contact with the Raft quorum or the nodes.
-    /// Expiry is checked on each call, because after a process pause a command may run before any timer.
+    /// The table of replica sets from which Sentinel clients are answered. `None` without recent contact with either
+    /// the Raft quorum or the nodes. Each call checks the expiry itself: after this process was paused, a command may
+    /// run before any timer fires.
     pub(crate) fn index(&self) -> Option<Arc<NameIndex>> {
         [&self.current, &self.undisputed].into_iter().find_map(|it| {
             let (index, expires) = &*it.read();
@@ -77,8 +78,8 @@ impl MasterDirectory {
 
     pub(crate) fn set(&self, index: Arc<NameIndex>, expires: Instant) {
         if Instant::now() < expires {
-            // The Raft quorum is available, so expire the fallback list of masters, which was built by asking the
-            // database nodes directly. A failover may have been committed since then.
+            // The Raft quorum is available, so expire the fallback list of masters. That list came from asking the
+            // database nodes directly, and a failover may have been committed since.
             self.undisputed.write().1 = Instant::now();
         }
         *self.current.write() = (index, expires);

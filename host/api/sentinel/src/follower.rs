@@ -1,5 +1,5 @@
-//! Keeps the Sentinel port's table of replica sets in sync with the store, for as long as the Raft quorum confirms that
-//! this member's copy of the store is current.
+//! Keeps the Sentinel port's table of replica sets in sync with the store. It does so only while the Raft quorum
+//! confirms that this member's copy of the store is current.
 //!
 //! The quorum confirms this member's copy by a linearizable read. The read fails on a partitioned leader, on a follower
 //! of such a leader, and on a member that has not applied all committed entries. So no answer is older than
@@ -63,7 +63,7 @@ impl Follower {
         }
     }
 
-    /// Runs until it is dropped.
+    /// Keeps the Sentinel port's view of the replica sets up to date, until the future is dropped.
     pub async fn run(self) {
         let server = Arc::clone(&self.server);
         let expiry = watch::Sender::new(Instant::now());
@@ -91,8 +91,8 @@ impl Follower {
         mut reports: watch::Receiver<Reports>,
     ) {
         let mut store = self.server.member.watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
-        // Start from the state stored before this member started, so that early subscribers get events for what has
-        // changed since.
+        // First load the state that was stored before this member started. Sentinel clients that subscribe early then
+        // get events for what has changed since.
         self.refresh(Instant::now(), Sentinels::default(), None).await;
         loop {
             tokio::select! {
@@ -102,8 +102,7 @@ impl Follower {
             }
             let expires = *expiry.borrow_and_update();
             // Refresh the list of masters only while a quorum confirms that this member's copy of the store is current.
-            // A member that is catching up replays old failovers, and Sentinel subscribers must see only the final
-            // state, not each of those failovers.
+            // A member that is catching up replays old failovers. Sentinel subscribers must see only the final state.
             if Instant::now() < expires {
                 let sentinels = sentinels.borrow_and_update().clone();
                 let is_news = reports.has_changed().unwrap_or(false);

@@ -24,10 +24,11 @@ pub struct SentinelOptions {
     /// The replica sets that clients in `clear_text_networks` see without a password, such as
     /// `["shop/cache", "blog/*"]`.
     pub public_sets: Vec<Pattern>,
-    /// How long this member still reports its stored masters after its last contact with the quorum.
+    /// How long this member keeps telling Sentinel clients its stored masters after its last contact with the Raft
+    /// quorum, in milliseconds.
     pub quorum_timeout_ms: u64,
-    /// Whether this member stops naming masters to Sentinel clients once it has had no contact with the Raft quorum for
-    /// `quorum_timeout_ms`. If false, it still names a master as long as all of that master's replicas follow it.
+    /// What this member tells Sentinel clients after `quorum_timeout_ms` without contact to the Raft quorum. If true,
+    /// it names no masters. If false, it still names a master as long as all of that master's replicas follow it.
     pub require_quorum: bool,
     /// The maximum number of open connections.
     pub max_connections: usize,

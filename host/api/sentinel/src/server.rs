@@ -57,8 +57,8 @@ pub struct PortSecurity {
     pub access: Arc<Access>,
     /// The TLS certificates that the port presents.
     pub certificates: Arc<Certificates>,
-    /// How many connections of one address may wait for their login. Not enforced if the port allows clear text for
-    /// everybody (`is_open`).
+    /// How many connections from one client address may be open without having logged in yet. Not enforced if the port
+    /// allows unencrypted connections from everybody (`is_open`).
     pub handshakes: usize,
 }
 
@@ -136,7 +136,7 @@ impl SentinelServer {
     fn refuse(&self, stream: TcpStream, remote: IpAddr, reason: &str) {
         self.refusals.refused(remote, reason);
         self.metrics.disconnected(Disconnect::Limit);
-        // Send Redis's exact wording, which makes clients try the next sentinel. The write does not block.
+        // Use Redis's exact error text, which makes clients try the next Sentinel. The write does not block.
         if let Ok(mut stream) = stream.into_std() {
             let _ = stream.write(b"-ERR max number of clients reached\r\n");
         }

@@ -14,15 +14,15 @@ use crate::server::SentinelServer;
 
 /// How often the nodes are checked while the quorum is missing.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Without a Raft quorum, the database nodes are asked who their master is. This is how long their answer stays valid,
-/// measured from when they were asked. Asking can itself take one second of this time if a node hangs.
+/// Without a Raft quorum, this member asks the database nodes who their master is. Their answer stays valid for this
+/// long, counted from the question. If a node hangs, asking alone can take one second of that.
 const VALID: Duration = Duration::from_secs(3);
 /// How many replica sets are checked concurrently.
 const AT_ONCE: usize = 256;
 
-/// Provides a fallback for a loss of the Raft quorum: asks the database nodes directly who their master is. It starts
-/// asking when the state last confirmed by the quorum is about to expire, so that Sentinel clients get answers without
-/// interruption. Runs until it is dropped.
+/// Asks the database nodes directly who their master is, as a fallback for a lost Raft quorum. A state that the quorum
+/// has confirmed is valid only for a limited time. Asking starts shortly before that time ends, so Sentinel clients get
+/// answers without interruption. Runs until it is dropped.
 pub(crate) async fn watch(
     server: &SentinelServer,
     shards: &Shards,
@@ -47,7 +47,8 @@ pub(crate) async fn watch(
     }
 }
 
-/// Returns the replica set's path if its nodes confirm that its master has not been replaced.
+/// Checks with the nodes of a replica set that its master has not been replaced. If they confirm that, returns the
+/// set's `path`, which identifies its cluster.
 async fn check(shards: &Shards, set: Arc<ReplicaSet>) -> Option<String> {
     let cluster_ref = set.path.parse().ok()?;
     shards.inventory.is_undisputed(&cluster_ref, set.master_addr()?).await.then(|| set.path.clone())

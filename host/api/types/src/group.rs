@@ -48,11 +48,12 @@ pub struct Leader {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewMember {
-    /// The id that the standby was started with.
+    /// The member id with which the joining daemon was started.
     pub id: MemberId,
-    /// The `host:port` at which the group reaches the standby.
+    /// The `host:port` at which the group reaches the daemon that waits to be added.
     pub address: String,
-    /// The code in the standby's file `tls/standby.code`. Required if the standby is reached over TLS.
+    /// The code in the file `tls/standby.code` of the daemon that waits to join the group. Required if that daemon is
+    /// reached over TLS.
     #[serde(default)]
     pub code: Option<String>,
 }

@@ -60,7 +60,7 @@ pub struct IncidentQuery {
     pub limit: Option<usize>,
 }
 
-/// The filter for the services, sites, ISP lines and shards whose availability is listed.
+/// Selects the services, sites, ISP lines and shards for which availability is listed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AvailabilityQuery {

@@ -17,8 +17,8 @@ use url::{Host, Url};
 use crate::{PrivateNetworks, not_allowed};
 
 const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
-/// The timeout of a DNS lookup whose only purpose is to warn that a host resolves to an address that Portolan is not
-/// allowed to connect to.
+/// The timeout of a DNS lookup that is made only for a warning. The warning says that Portolan is not allowed to
+/// connect to the host's address.
 const QUICK_LOOKUP: Duration = Duration::from_secs(1);
 
 /// Which addresses a client may dial.

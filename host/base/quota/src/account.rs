@@ -30,9 +30,9 @@ pub enum Priority {
 #[derive(Default)]
 pub struct Quotas {
     limits: Mutex<Vec<Limit>>,
-    /// The quotas that apply only to certain kinds of HTTP requests. They are checked when each request is sent. A
-    /// periodic zone read also checks them before it starts. Other provider calls cannot, because it is not known in
-    /// advance which kinds of requests they will send.
+    /// The quotas that apply only to certain kinds of HTTP request. Each request is checked against them when it is
+    /// sent. The periodic read of a DNS zone also checks them before it starts. Other calls to the DNS provider cannot
+    /// do so, because their kinds of request are not known in advance.
     kinds: Mutex<Vec<(KindRate, Limit)>>,
     requests: AtomicU32,
 }
@@ -64,7 +64,7 @@ impl Quotas {
         self.longest(|limit, now| limit.wait_for_routine(now, requests))
     }
 
-    /// How long until the provider's API quotas would let a DNS failover send the last of this many requests.
+    /// How long a DNS failover would have to wait for the provider's API quotas to allow this many requests.
     pub fn wait_for_failover(&self, requests: u32) -> Duration {
         self.longest(|limit, now| limit.wait_for_failover(now, requests))
     }

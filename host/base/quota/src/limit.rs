@@ -23,13 +23,12 @@ const REGULAR: (u32, u32) = (40, 5);
 const ROUTINE: (u32, u32) = (60, 10);
 /// The percentage of a quota's capacity that is reserved for failovers. No routine request may use it.
 const RESERVE: u32 = 20;
-/// A call to a DNS provider starts only when this percentage of the API quota is free, on top of the requests that the
-/// call needs. Failovers are exempt. The margin is larger than the part reserved for failovers (`RESERVE`), so that a
-/// call seldom has to pause halfway.
+/// The percentage of a DNS provider's API quota that must be free before a call starts, beyond what the call itself
+/// needs. Failovers are exempt. The margin exceeds the part reserved for failovers (`RESERVE`), so that a call seldom
+/// has to pause halfway.
 const HEADROOM: u32 = 30;
-/// A call to a DNS provider waits until enough of the API quota is free before it starts. This is the highest
-/// percentage of the quota that it waits for, however large the call is. Periodic zone reads alone always leave at
-/// least that much free.
+/// A call to a DNS provider waits until enough of the API quota is free. It never waits for more than this percentage,
+/// however large the call is. Periodic zone reads alone always leave at least that much free.
 const MOST_HEADROOM: u32 = 50;
 
 pub(crate) struct Limit {
@@ -49,7 +48,8 @@ enum QuotaUsage {
     Bucket(Bucket),
 }
 
-/// A token bucket that can be overdrawn, kept as the time at which it is full again.
+/// A token bucket for rate limiting whose balance may go negative. It stores the time at which it will be full again,
+/// not a token count.
 struct Bucket {
     /// The time that it takes to refill one token.
     spacing: Duration,
@@ -126,8 +126,8 @@ impl Limit {
         }
     }
 
-    /// Charges requests to the shares of the API quota that limit their priority. Failovers may use the whole quota, so
-    /// they are charged to no share.
+    /// Counts requests against a DNS vendor's API quota. Lower priorities may use only shares of the quota, and are
+    /// charged to those shares. Failovers may use all of it, so they are charged to no share.
     pub(crate) fn charge(&mut self, now: Instant, priority: Priority, requests: u32) {
         self.each_share(priority, |share| share.take(now, requests));
     }

@@ -1,4 +1,4 @@
-//! The cluster key, with which secrets are sealed in the store.
+//! The cluster key, which encrypts (seals) the secrets in the store.
 //!
 //! `portolan-consensus` keeps the cluster key in the data directory and hands it to new members. Other crates get the
 //! key from that crate.

@@ -32,7 +32,8 @@ pub fn pinned_with_name(fingerprint: Fingerprint) -> Result<ClientConfig, TlsErr
     config(fingerprint, Checks::NameAndDates)
 }
 
-/// Like [`pinned_with_name`], for a caller that does not know the time. The certificate may have expired, so no secret may be sent.
+/// Like [`pinned_with_name`], but does not check the certificate's dates. It is for a caller that does not know the
+/// current time. The certificate may have expired, so no secret may be sent.
 ///
 /// # Errors
 /// When rustls refuses the configuration.

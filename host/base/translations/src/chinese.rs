@@ -37,8 +37,8 @@ static BUNDLE: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| {
     bundle
 });
 
-/// Translates a message into Chinese. The whole message stays English if this release lacks one of its ids.
-/// Untranslated text is marked as foreign.
+/// Translates a message into Chinese. If this release lacks the translation for any part, the whole message stays
+/// English. Untranslated text is wrapped in markers that identify it as foreign.
 pub fn translate(message: &Message) -> String {
     let Some(text) = message.meaning().and_then(sentence) else {
         return verbatim(message);
@@ -101,8 +101,8 @@ fn part(given: &Argument) -> Option<String> {
     }
 }
 
-/// Marks a text as untranslated English if it is prose. A comma-separated list whose items have at most one word each,
-/// such as a list of names or numbers, is left unmarked.
+/// Marks a text as untranslated English if it is prose. A comma-separated list, such as of names or numbers, is not
+/// prose if no item has more than one word.
 fn verbatim(text: &str) -> String {
     let is_word = |token: &&str| {
         let letters = token.trim_matches(|it: char| it.is_ascii_punctuation());

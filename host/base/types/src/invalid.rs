@@ -9,8 +9,8 @@ use crate::{Message, ToMessage};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidValue(pub Message);
 
-/// Writes the error's text, and also saves its message in a thread-local. serde keeps only the text of an error, so the
-/// message's translation id is recovered from there.
+/// Writes the error's text, and also saves its translatable message in a thread-local. serde keeps only the text of an
+/// error. The message's translation id is later recovered from the thread-local.
 impl fmt::Display for InvalidValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         note_refusal(&self.0);

@@ -107,7 +107,8 @@ impl Message {
         Self::of(text, Some(Arc::new(Meaning { id: id.into(), args: args.collect() })))
     }
 
-    /// The constructor behind a `message!` without an id, which only concatenates its parts.
+    /// Builds a message that only concatenates its parts. The macro `message!` calls this when it is given no
+    /// translation id.
     #[doc(hidden)]
     pub fn sequence(text: String, parts: &mut [Argument]) -> Self {
         let parts = parts.iter_mut().map(Argument::take);
@@ -159,7 +160,7 @@ impl Message {
 }
 
 impl Meaning {
-    /// The argument with this name, if it is plain data such as a name or an address.
+    /// This message's argument called `name`, if it is plain text such as a name or an address.
     pub fn datum(&self, name: &str) -> Option<&str> {
         match self.args.get(name)? {
             Argument::Text(text) | Argument::Verbatim { text } => Some(text),

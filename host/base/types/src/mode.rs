@@ -59,7 +59,8 @@ pub struct ModeChange {
     pub mode: Mode,
 }
 
-/// The error for choosing watch mode while a member of an earlier release could still become the leader.
+/// The error for choosing watch-only mode before all members are upgraded. A member of an earlier release could still
+/// become the leader.
 pub fn needs_upgrade() -> Message {
     message!("mode-needs-upgrade", "the mode `watch` needs all members to be upgraded")
 }

@@ -41,8 +41,8 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(json: D) -> Result
 
 /// Deserializes a `T` from a JSON value with the strictness of [`Objects`]. The error includes the path of the field.
 ///
-/// Prefer `from_json` to other ways of deserializing: for each additional deserializer type, the compiler generates the
-/// code of `T`, and of all types within it, again.
+/// Prefer `from_json` to other ways of deserializing, to keep the binary small. Each additional deserializer type makes
+/// the compiler generate the code for `T` and its nested types again.
 pub fn from_json<T: DeserializeOwned>(
     json: &Value,
 ) -> Result<T, serde_path_to_error::Error<serde_json::Error>> {

@@ -78,8 +78,8 @@ impl From<ProviderError> for AuthorError {
     }
 }
 
-/// Rewrites the hint in a permission error: it names a daemon command such as `portolan dns provider grant`, but
-/// authors use flags such as `--host`.
+/// Adapts the hint in a permission error for plugin authors. The hint names a daemon command such as `portolan dns
+/// provider grant`. The authoring tools take flags such as `--host` instead.
 pub(crate) fn with_flags(error: &impl ToString) -> String {
     error
         .to_string()

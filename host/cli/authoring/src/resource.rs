@@ -130,8 +130,8 @@ impl Trial {
         }
     }
 
-    /// Asks the plugin whether its resource is ready for the move that `scenario` describes. Returns false if the call
-    /// fails, or if the predicate `is_in_the_way` classifies any of the plugin's check results as an obstacle.
+    /// Asks the plugin whether its resource is ready for the move in `scenario`. Returns false if the call fails, or if
+    /// any of the plugin's check results is an obstacle. `is_in_the_way` decides which results are obstacles.
     async fn approves(&self, scenario: Scenario, is_in_the_way: fn(Proof) -> bool) -> bool {
         let assessment = self.resource.readiness(scenario).await;
         assessment.is_ok_and(|it| !it.findings.iter().any(|it| is_in_the_way(it.state)))
@@ -171,8 +171,8 @@ impl Trial {
         Ok(())
     }
 
-    /// Runs the conformance tests that talk to the real manager of the site resource, such as Patroni. Returns the name
-    /// of the standby that the tests made active.
+    /// Runs the conformance tests that need the real software that manages the site resource, such as Patroni for
+    /// PostgreSQL. Returns the name of the standby instance that the tests made active.
     async fn with_the_manager(&mut self) -> Result<String, AuthorError> {
         let all = self.resource.observe().await.map_err(|it| broken("observe", it.to_string()))?;
         let healthy =

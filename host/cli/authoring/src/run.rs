@@ -58,7 +58,7 @@ enum Function {
     Steer,
     /// The instances of a site resource
     Observe,
-    /// The readiness findings of a site resource for a planned move to each standby
+    /// Whether each standby of a site resource, such as a database, is ready to take over in a planned move
     Readiness,
 }
 

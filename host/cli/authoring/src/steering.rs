@@ -128,7 +128,8 @@ fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
     has_changed
 }
 
-/// Builds the error for a failed suite, and saves the snapshot to a file so that the author can repeat the call.
+/// Builds the error for a steering policy that failed the test suite. Saves the policy's input (`snapshot`) to a file,
+/// so that the plugin's author can repeat the call.
 fn failed(fault: &Fault, snapshot: &Snapshot) -> AuthorError {
     let keep = || {
         let file = tempfile::Builder::new().prefix("snapshot-").suffix(".json").tempfile()?;

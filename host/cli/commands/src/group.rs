@@ -30,7 +30,7 @@ pub enum GroupCommand {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct Changes {
-    /// Set all of the group's current clusters, zones, resources and hooks to be only watched, or to be managed
+    /// Set whether Portolan manages or only watches all current clusters, zones, resources and hooks
     #[arg(long, value_name = "watch|manage", conflicts_with_all = ["allow_network", "disallow_network", "backup_every", "backup_keep", "no_backup"])]
     mode: Option<Mode>,
     /// Let health checks, webhooks and hooks reach this private network, such as 10.0.0.0/8

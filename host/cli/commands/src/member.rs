@@ -22,9 +22,9 @@ pub enum MemberCommand {
     Invite(Invite),
     /// Add a standby as a learner: it gets all data and does not vote
     Add {
-        /// The id that the standby was started with
+        /// The id that the waiting daemon was started with
         id: u64,
-        /// The address at which the group reaches the standby
+        /// The address at which the group reaches the daemon that waits to join
         #[arg(value_name = "HOST:PORT")]
         address: String,
         /// The text in tls/standby.code in the standby's data directory; needed if the group connects to it over TLS

@@ -21,7 +21,7 @@ pub struct Resolver {
 /// The desired state as JSON. It has no `Debug`, because the secrets are in it.
 #[derive(Default)]
 pub struct Resolved {
-    /// The sections of the state. A secret that was not read appears as the word `set`.
+    /// The contents of the state files, by section. A secret that was not read is replaced by the word `set`.
     pub state: Map<String, Value>,
     /// The errors: duplicate keys, and secrets that cannot be read.
     pub mistakes: Vec<Mistake>,

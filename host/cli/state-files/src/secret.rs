@@ -51,9 +51,9 @@ impl<'a> SecretReference<'a> {
         Some(Self { source: source?, keep_if_missing })
     }
 
-    /// Builds the reference to an environment variable that `portolan export` writes in place of a secret. The
-    /// reference is optional, so the export can be applied to the same group without setting the variable, which keeps
-    /// the stored secret.
+    /// Builds the placeholder that `portolan export` writes instead of a secret: a reference to an environment
+    /// variable. The reference is marked as optional. So the export can be applied to the same group without setting
+    /// the variable. The stored secret then stays.
     pub(crate) fn exported(variable: &str) -> Value {
         json!({"env": variable, OPTIONAL: true})
     }

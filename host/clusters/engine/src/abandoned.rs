@@ -17,9 +17,9 @@ use crate::standalone::Standalone;
 const CLIENT_NAME: &str = "portolan-release";
 
 /// Undoes Portolan's restrictions on a server: lets it follow its master, accept writes and send full copies again.
-/// Also removes the identifying tag that Portolan keeps in the server's settings. A server that has neither is left
-/// alone. A Kvrocks replica that Portolan has blocked from replicating no longer knows its master's address, so the
-/// caller must pass `master`.
+/// Also removes the identifying tag that Portolan keeps in the server's settings. A server without restrictions or tag
+/// is left alone. The caller must pass `master` for a Kvrocks replica that Portolan has blocked from replicating. Such
+/// a replica no longer knows its master's address.
 ///
 /// # Errors
 /// Any error of the server, and [`NodeError::Unsupported`] if `master` is needed and is `None`.
@@ -71,9 +71,9 @@ async fn release_kvrocks(
     remove_mark(&engine, node, is_held).await
 }
 
-/// Removes Portolan's identifying tag and its fence from a node outside cluster mode, if the node was tagged or
-/// restricted. This also rewrites the node's configuration file, into which a Sentinel may have saved one of Portolan's
-/// restrictions.
+/// Resets a node that is not in cluster mode, if Portolan has tagged or restricted it. The reset removes the tag that
+/// marks the node as managed, and the fence that blocks its writes. It also rewrites the node's configuration file,
+/// because a Sentinel may have saved one of Portolan's restrictions there.
 async fn remove_mark(
     engine: &Standalone,
     node: &NodeAccess,

@@ -67,10 +67,10 @@ pub(crate) trait Clusterx: Engine {
         0
     }
 
-    /// Sends a topology to a node. This is the only way for a node to get a new topology version and stay in its
-    /// cluster. A node that becomes a replica continues from its own sequence number, so that number is checked first,
-    /// to detect writes that the new master lacks. It is checked again in the same pipeline as the topology, because a
-    /// master accepts writes until the topology applies.
+    /// Sends a cluster topology to a node. Only this gives a node a new topology version while it stays in its cluster.
+    /// A node that becomes a replica resumes replication from its own sequence number. So that number is checked first,
+    /// to detect writes that the new master lacks. A master accepts writes until the topology applies, so the check is
+    /// repeated in the pipeline that sends the topology.
     async fn push_topology(
         &self,
         node: &NodeAccess,
@@ -134,9 +134,9 @@ pub(crate) trait Clusterx: Engine {
                 has_topology: true,
             }));
         }
-        // Decide whether to check the node again for writes that its new master lacks. If such writes are already
-        // recorded as lost, check again only if the node was a master, because a replica accepts no new writes from
-        // clients.
+        // Decide whether to check again if the node has writes that its new master lacks. Such writes may already be
+        // recorded as lost. In that case, check again only if the node was a master. A replica accepts no new writes
+        // from clients.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
         // Writes that a replica has beyond the last failover are not necessarily lost: they may be the new master's
@@ -160,9 +160,9 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether the master that a node is about to follow has lost data since its promotion. Returns `None` (unknown) if
-    /// the master's process has ended, or if the master does not answer and the node is itself a master. Unless the
-    /// result is `Some(false)`, the node is kept from connecting until the controller has checked the master.
+    /// Whether the node's future master has lost data since its promotion. Returns `None` (unknown) if that master's
+    /// process has ended. Also returns `None` if that master does not answer while the node is itself a master. Only
+    /// `Some(false)` lets the node connect before the controller has checked the master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
@@ -197,9 +197,9 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            // If Portolan has already recorded that this node may have lost writes, allow more time to compare its log
-            // with the current master's. The node accepts no writes by then, and no later comparison could correct the
-            // number of lost writes.
+            // Allow more time for the log comparison with the master if a possible loss of this node's writes is
+            // already recorded. The node accepts no writes by then. This is also the last chance to correct the number
+            // of lost writes.
             let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
                 self.compare_with_master(node, &history.id, topology, from, within).await;
@@ -208,9 +208,9 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // `limit` is the last sequence number up to which the node's writes may match its shard's. If the node is still
-        // a master, cap `limit` at the node's current sequence number. Any write that the node accepts after this probe
-        // exists only there, even if the shard has already reached a higher sequence number.
+        // The node's writes can match its shard's only up to the sequence number `limit`. If the node is still a
+        // master, cap `limit` at its current sequence number. Any write that it accepts after this probe exists only on
+        // this node. That holds even if the shard has already reached a higher number.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }

@@ -23,7 +23,7 @@ pub trait EngineCommands: Engine {
     /// master. Idempotent.
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError>;
 
-    /// Keeps a master from taking writes until it gets the next version of the topology.
+    /// Stops a master from accepting writes. The block ends when the master gets the next version of the topology.
     async fn fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
     }
@@ -34,10 +34,10 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Temporarily pauses the master `id` if it has restarted (its process differs from `process`), even while it loads
-    /// its data. The pause ends when the node is next sent a topology. Fails with [`NodeError::Stranger`] if the server
-    /// cannot be identified: its settings lack the random id that Portolan stored there, and the caller's `NodeAccess`
-    /// gives no process id.
+    /// Temporarily pauses the master `id` if it has restarted, meaning that its process differs from `process`. This
+    /// works even while it loads its data. The pause ends when the node is next sent a topology. Fails with
+    /// [`NodeError::Stranger`] if the server cannot be identified. Identifying it needs either the random id that
+    /// Portolan stored in its settings, or a process id in `NodeAccess`.
     async fn fence_restarted(
         &self,
         _: &NodeAccess,
@@ -47,8 +47,9 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Sets whether a master delays the full copies that its replicas request. This protects the data of replicas that
-    /// were down, and so could not be told to stay away from the master. Only for Redis and Valkey. Idempotent.
+    /// Sets whether a master delays the full resyncs that its replicas request. This protects the data of replicas that
+    /// were down, because they could not be told to stop replicating from this master. Only for Redis and Valkey.
+    /// Idempotent.
     async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
         Ok(())
     }
@@ -86,10 +87,9 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Makes a node apply a topology, in which it has the id `id`. Unless `force` is set, the node refuses if it has a
-    /// higher topology version, or slots that were assigned outside Portolan. A node with writes that its shard lacks
-    /// gets no topology, even with `force`, until the caller has recorded their loss: see
-    /// [`StrayWrites`](crate::StrayWrites).
+    /// Makes a node apply a topology. `id` is the node's id in it. Unless `force` is set, the node refuses if it has a
+    /// higher topology version, or slots assigned outside Portolan. A node may hold writes that the rest of its shard
+    /// lacks. The caller must first record their loss, even with `force`: see [`StrayWrites`](crate::StrayWrites).
     async fn push(
         &self,
         node: &NodeAccess,
@@ -106,8 +106,8 @@ pub trait EngineCommands: Engine {
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
 
     /// Resumes the migration of a half-moved slot after a failover of the source, by marking the slot again at both
-    /// ends. A key may then exist at both ends, if a client wrote it at the source after it had moved. The target's
-    /// copy keeps its name, and the source's copy is renamed with a hash tag and
+    /// ends. A client may have written a key at the source after that key had moved, so that both ends have it. The
+    /// target's copy then keeps its name. The source's copy is renamed, with a hash tag and
     /// [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) in front. Returns the number of such keys.
     async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
         Ok(0)
@@ -136,13 +136,14 @@ pub trait EngineCommands: Engine {
         self.reset(node).await
     }
 
-    /// Ends the migration state of each half-moved slot of the transfer that has no key at the target yet.
+    /// Cancels the migration of the transfer's half-moved slots. Affects only slots that have no key on the target node
+    /// yet.
     async fn close_untouched(&self, _: &Transfer) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Opens a connection to a master and keeps it idle, so that a fence can be sent over it later if the master
-    /// stalls. `None` if the engine cannot fence a stalled master.
+    /// Opens a spare connection to a master and keeps it idle. If the master stalls, a command that blocks its writes
+    /// can be sent over it. `None` if the engine cannot block a stalled master's writes.
     async fn stand_by(&self, _: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
         Ok(None)
     }

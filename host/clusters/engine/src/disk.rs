@@ -19,7 +19,7 @@ pub enum DiskRoom {
     Enough,
     /// The disk is full, or cannot be written.
     Lacking,
-    /// The node keeps its data only in memory.
+    /// The node needs no disk space, because it keeps its data only in memory.
     Unneeded,
     /// The free space cannot be tested without harming the node.
     Unknown,

@@ -82,8 +82,8 @@ pub trait Engine: Send + Sync {
     }
 
     /// Reads the values that the operator gave the named settings at a node. Settings that the node does not show, and
-    /// values that Portolan wrote, are left out. `may_be_replaced` means that Portolan may have overwritten the
-    /// `min-replicas-*` settings: they are then left out too if `min-replicas-max-lag` has the value that Portolan
+    /// values that Portolan wrote, are left out. `may_be_replaced` says that Portolan may have overwritten the
+    /// `min-replicas-*` settings. They then count as Portolan's if `min-replicas-max-lag` has the value that Portolan
     /// sets.
     async fn original_settings(
         &self,
@@ -139,9 +139,9 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// Reads two restrictions from a node's settings: whether it is kept from connecting to a master, and whether it
-    /// delays full copies to replicas. Unlike a probe, this reports them even while they have no effect. Only for Redis
-    /// and Valkey.
+    /// Reads two restrictions from a node's settings. The first keeps the node from connecting to a master. The second
+    /// delays full copies to its replicas. A probe shows them only while they have an effect, but this call always
+    /// does. Only for Redis and Valkey.
     async fn dormant_restraints(&self, _: &NodeAccess) -> Result<(bool, bool), NodeError> {
         Ok((false, false))
     }
@@ -163,8 +163,9 @@ pub trait Engine: Send + Sync {
         KeyComparison::default()
     }
 
-    /// Checks on a new connection that a node accepts all commands of a failover; [`NodeError::Unsupported`] says what
-    /// to change. Returns the login that the node would use to follow a master, if the node shows that login.
+    /// Checks on a new connection that a node accepts all commands that a failover needs. If not,
+    /// [`NodeError::Unsupported`] says what to change. Returns the credentials that the node would use to replicate
+    /// from a master, if it reveals them.
     async fn rehearse(&self, _: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         Ok(None)
     }
@@ -256,8 +257,8 @@ pub trait Engine: Send + Sync {
         Ok(NodeFigures::default())
     }
 
-    /// Whether a node checks, when it starts to replicate, that it has the same replication history as its master. If
-    /// both nodes check, the replica drops the writes that only it has. If not, the replica keeps those writes, and
-    /// misses the master's writes that have the same sequence numbers.
+    /// Whether a node compares its replication history with its master's when it starts to replicate. If both nodes do
+    /// so, the replica drops the writes that only it has. Otherwise the replica keeps those writes. It then misses the
+    /// master's writes with the same sequence numbers.
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError>;
 }

@@ -2,17 +2,17 @@
 //!
 //! A Kvrocks node that becomes a replica continues from its own sequence number, unless it compares histories
 //! (`use-rsid-psync`). If its last writes differ from its new master's, the two silently stay different. To detect
-//! this, each change of master is recorded with the new master's sequence number. A node that missed the change and has
-//! a higher sequence number has writes that the shard lacks. This holds for masters and replicas, however many changes
-//! they missed.
+//! this, each change of master is recorded with the new master's sequence number at that time. Suppose a node missed
+//! the change, and its sequence number is higher than the recorded one. Then it has writes that the shard lacks. This
+//! holds for masters and replicas, however many changes they missed.
 
 use serde::{Deserialize, Serialize};
 
 /// How many changes of master are remembered for a shard. Older ones are merged, not dropped.
 const KEPT: usize = 64;
 
-/// A change of a shard's master. From topology version `version` on, the shard's replication history continues at
-/// another master, whose data went up to the sequence number `sequence`.
+/// A change of a shard's master. `version` is the first topology version with the new master. `sequence` is the
+/// sequence number that the new master's data had reached when it took over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Fork {
     version: u64,
@@ -41,9 +41,9 @@ impl Forks {
         }
     }
 
-    /// The sequence number at the first change of master after topology version `version`. A node whose latest topology
-    /// has that version has diverged from the shard if its own sequence number is higher than this. `None` if the
-    /// master has not changed since. 0 for a node that was never in the shard (version 0).
+    /// The sequence number at which the shard first changed its master after topology version `version`. A node that is
+    /// still on that version has diverged from the shard if it has a higher sequence number. `None` if the master has
+    /// not changed since. 0 for a node that was never in the shard (version 0).
     pub fn shared_since(&self, version: u64) -> Option<u64> {
         if version == 0 {
             return Some(0);

@@ -27,7 +27,7 @@ pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
     format!("{{{}}}portolan-{}", tag_of(slots), NodeId::random())
 }
 
-/// The smallest number that, as a hash tag, hashes to one of `slots`.
+/// Finds the smallest number that maps to one of `slots` when it is used as a key's hash tag (`{…}`).
 pub(crate) fn tag_of(slots: RangeInclusive<u16>) -> String {
     let mut tags = (0_u32..).map(|number| number.to_string());
     // The search always succeeds, because the hashes of "0", "1", "2" and so on spread evenly over all slots.

@@ -18,8 +18,9 @@ pub enum EngineKind {
 }
 
 impl EngineKind {
-    /// Whether nodes in cluster mode agree on the topology among themselves. If so, a master hands over to its replica
-    /// without losing a write, and a migration changes the owner of slots, both without a new topology from Portolan.
+    /// Whether nodes in cluster mode agree on the topology among themselves. If so, two changes need no new topology
+    /// from Portolan. A master can hand over to its replica without losing a write, and a migration can change the
+    /// owner of slots.
     pub fn uses_gossip(self) -> bool {
         self == Self::Redis
     }

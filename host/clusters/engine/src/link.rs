@@ -314,9 +314,9 @@ impl NodeConnections {
     }
 
     fn known(&self, node: &NodeAccess) -> Option<Arc<CachedConnection>> {
-        // Do not reuse a connection that has left a request unanswered for too long. The threshold uses only half of
-        // the node's timeout (`patience`), because a probe gives up just before the full timeout. With the full timeout
-        // as threshold, the next probe would wait on the same dead connection.
+        // Do not reuse a connection that has left a request unanswered for too long. The threshold uses half of the
+        // node's timeout (`patience`). A probe gives up just before the full timeout, so with that threshold the next
+        // probe would reuse the dead connection.
         let mute_after = self.answer_timeout.max(node.patience / 2);
         let links = self.links.lock();
         links
@@ -465,8 +465,8 @@ fn login_of(node: &NodeAccess) -> RedisConnectionInfo {
     login
 }
 
-/// Returns once the host name in `addr` resolves to addresses that do not include `peer`. A failed lookup does not
-/// count as a move.
+/// Waits until the host name in `addr` no longer resolves to `peer`, the connected address. A failed or empty lookup is
+/// ignored.
 async fn points_elsewhere(addr: &NodeAddr, peer: Option<SocketAddr>) {
     let Some(peer) = peer.filter(|_| addr.host().parse::<IpAddr>().is_err()) else {
         return pending().await;

@@ -332,18 +332,18 @@ pub struct Lineage {
 }
 
 impl Lineage {
-    /// The base (initial snapshot) of an append-only file counts as holding no keys up to this size. Such a base is
-    /// subtracted from the reported file size, so that sizes before and after a restart are comparable: a server may
-    /// count it only after a restart.
+    /// An append-only file begins with a snapshot, called its base. A base of up to this many bytes is assumed to hold
+    /// no keys, and is subtracted from the reported file size. A server may count the base only after a restart.
+    /// Subtracting it keeps the sizes before and after comparable.
     pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
 
     /// Compares the size of the append-only file after a restart with its size in `earlier`, from before the restart.
     /// Returns the growth in bytes, which is negative if the file has shrunk.
     pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
-        // Make the append-only file's earlier and current sizes comparable. `log_bytes` excludes the file's base (its
-        // initial snapshot) only if the base is too small to hold any keys. Until it restarts, a server counts writes
-        // made during a rewrite as part of the base, so the earlier size may include a base that the current size
-        // excludes. In that case, add the base to the current size too.
+        // Make the two sizes of the append-only file comparable. `log_bytes` includes the file's base (its initial
+        // snapshot), unless the base is too small to hold keys. Until it restarts, a server counts writes made during a
+        // rewrite as part of the base. So the earlier size may include the base while the current size does not. If so,
+        // add the base to the current size.
         let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
         let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
         (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))
@@ -388,8 +388,8 @@ pub struct WriteRefusal {
     pub is_storage: bool,
 }
 
-/// One node as another node (or the node itself) reports it in `CLUSTER NODES`. Only for servers that watch one
-/// another.
+/// One node as another node (or the node itself) reports it in `CLUSTER NODES`. Used only for servers that monitor one
+/// another through gossip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     /// The id of the node that this entry describes.

@@ -1,8 +1,9 @@
 //! Rehearses a failover: checks that a node accepts the necessary commands, without changing anything there.
 //!
-//! Each rehearsal opens a new connection, because an open one survives a password change and is not affected by the
-//! client limit. Redis and Valkey check a command's name and the user's rights when they queue it in a transaction,
-//! which is never executed. The arguments are invalid as well, to protect a user who may not run `MULTI`.
+//! Each rehearsal opens a new connection. An open one would hide a changed password or a full client limit. The
+//! commands are queued in a transaction that is never executed. Redis and Valkey check a command's name and the user's
+//! rights when they queue it. The arguments are invalid on purpose, so nothing changes even if the user may not run
+//! `MULTI`.
 
 use futures_util::future::join_all;
 use portolan_types::message;
@@ -44,9 +45,9 @@ const REDIS_CLUSTER: Commands = &[
 const KVROCKS_REPLICA_SET: Commands =
     &[("slaveof", &[]), ("config|get", &["dir"]), ("client|id", &[])];
 const KVROCKS_CLUSTER: Commands = &[("clusterx|version", &[])];
-/// The ACL name of `CLIENT UNPAUSE`. The permission for other commands is tested by sending them with invalid
-/// arguments. This command has no such harmless form and would end a write pause, so it is only queued in a
-/// transaction.
+/// The ACL name of `CLIENT UNPAUSE`. Portolan tests its permission for other commands by sending them with invalid
+/// arguments. This command has no such harmless form, and would end a write pause. So the test only queues it in a
+/// transaction and never runs it.
 const UNPAUSE: &str = "client|unpause";
 
 const DUAL_CHANNEL: &str = "dual-channel-replication-enabled";

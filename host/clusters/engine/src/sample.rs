@@ -22,7 +22,8 @@ const EQUAL_PERCENT: usize = 90;
 /// When the string values of sampled keys are compared between two servers, only the bytes up to this index count.
 const LAST_BYTE: &str = "255";
 
-/// How many keys a comparison with a master reads per page (`PAGE`), and at most in total (`COMPARED`).
+/// Limits for comparing a server's keys with a master's: `PAGE` keys are read at a time, and at most `COMPARED` in
+/// total.
 const PAGE: usize = 1_000;
 const COMPARED: u64 = 50_000;
 /// The allowance for clock skew: a key with less time to live than this may already have expired on another server.
@@ -84,8 +85,8 @@ impl KeySample {
     }
 }
 
-/// Whether nearly all keys sampled from the node `candidate` are the same at the node `witness`; `None` if no key could
-/// be read.
+/// Samples keys on the node `candidate`, and returns whether nearly all of them are the same on the node `witness`.
+/// `None` if no key could be read.
 pub(crate) async fn is_found_at(
     links: &NodeConnections,
     candidate: &NodeAccess,
@@ -199,7 +200,8 @@ async fn first_keys(
     Ok(keys)
 }
 
-/// For each key that exists, a digest of its type, its size and, for a string, its first bytes.
+/// Returns a digest for each key, or `None` if the key does not exist. The digest covers the value's type and size, and
+/// the first bytes of a string.
 async fn outlines(
     links: &NodeConnections,
     node: &NodeAccess,

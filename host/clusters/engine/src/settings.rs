@@ -1,8 +1,8 @@
 //! The settings of a node that Portolan replaces for as long as it manages the node.
 //!
-//! This module does not handle the settings that stop a replica's replication or block a master's writes. For those,
-//! Portolan encodes the operator's original value inside the new value, so changing them needs no write to the Raft
-//! store, and any member can undo the change.
+//! The settings that stop a replica's replication or block a master's writes are not handled here. For those, Portolan
+//! encodes the operator's original value inside the new value. So changing them needs no write to the Raft store, and
+//! any member can undo the change.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,8 @@ use crate::standalone::KVROCKS_MARK;
 
 pub(crate) const MIN_REPLICAS: &str = "min-replicas-to-write";
 pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
-/// A pattern for `min-replicas-to-write` and `min-replicas-max-lag`. Both are read with one command, because a fence
-/// could change them between two commands.
+/// A `CONFIG GET` pattern that matches `min-replicas-to-write` and `min-replicas-max-lag`. One command reads both
+/// settings. Between two commands, Portolan could change them to block the master's writes.
 pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 /// Portolan stores its own state, such as a node's topology version, in numeric server settings. It uses values from

@@ -69,8 +69,8 @@ impl Standalone {
         }
     }
 
-    /// Returns a copy of the topology that keeps no replication history but this node's. The copy is used to check
-    /// whether a Kvrocks node that is about to become a replica has writes that its master lacks.
+    /// Returns a copy of the topology with only this node's replication history in it. The copy is for checking a
+    /// Kvrocks node before it becomes a replica: it may have writes that its master lacks.
     async fn with_history(
         &self,
         node: &NodeAccess,

@@ -1,9 +1,10 @@
 //! An idle connection that is kept open to a master. It shows at once when the master's process has ended. It also
 //! carries the *early fence*: a command that blocks writes, sent while the master is stalled.
 //!
-//! A master that was replaced during a stall wakes up with its clients' writes waiting in its sockets. The command that
-//! blocks writes can run before them only if it is waiting in a socket too. A new connection would not do: the server
-//! reads it only after it has answered the existing ones, and Portolan could not tell which server has accepted it.
+//! A stalled master may be replaced while its clients' writes wait in its sockets. When it wakes up, the command that
+//! blocks writes must run before them. So that command must already be waiting in an open connection. A new connection
+//! would not work, because the server answers its existing connections first. Portolan also could not tell which server
+//! had accepted a new connection.
 
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ const CLIENT_NAME: &str = "portolan-standby";
 /// How long, in milliseconds, a stalled master's writes are paused once it wakes up. That is long enough for Portolan
 /// to demote the node. If Portolan does not, the pause expires by itself.
 const PAUSE_MS: &str = "10000";
-/// The delay before the fence is sent again to a server that refused it because it runs a script.
+/// A server that is running a script refuses the command that blocks its writes. This is the delay before that command
+/// is sent again.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How a stalled master is stopped from accepting writes when it wakes up, for each kind of server. The commands are
@@ -41,8 +43,8 @@ pub(crate) enum EarlyFence {
     GiveUpSlots,
 }
 
-/// A logged-in connection to one server process, kept open so that a fence can be sent while the server is stalled.
-/// Dropping it discards a fence that has not reached the server yet.
+/// A logged-in connection to one server process. It stays open so that a fence, a command that blocks writes, can be
+/// sent while the server is stalled. Dropping the connection discards a fence that has not reached the server yet.
 pub struct StandingConnection {
     link: NodeConnections,
     node: NodeAccess,
@@ -61,9 +63,9 @@ impl StandingConnection {
     }
 
     /// Stops the stalled old master `id` from accepting writes. `topology` is the new topology, in which that node is a
-    /// replica. `version` is a topology version at which the node was still the master; Kvrocks in cluster mode is sent
-    /// a topology with that version number. The commands are sent at once, and this returns when the server has
-    /// executed them, however late that is.
+    /// replica. `version` is a topology version from when the node was still the master. Kvrocks in cluster mode is
+    /// sent a topology with that version number. Sends the commands at once, and waits without a timeout until the
+    /// server has executed them.
     pub async fn fence(
         &self,
         id: &NodeId,
@@ -96,8 +98,8 @@ impl StandingConnection {
             }
             EarlyFence::FollowNobody => vec![command(&["SLAVEOF", FENCED[0], FENCED[1]])],
             EarlyFence::GiveUpSlots => {
-                // Make the old master a master without slots, not a replica. As a replica, it would start to copy the
-                // new master before Portolan has counted the writes that the failover lost.
+                // Turn the old master into a master without slots. As a replica, it would copy the new master and
+                // overwrite its own data too early. Portolan must first count the writes that the failover lost.
                 let mut fenced = Topology { version, ..topology.clone() };
                 for member in fenced.members.iter_mut().filter(|it| it.id == *id) {
                     (member.role, member.master) = (Role::Master, None);

@@ -17,9 +17,8 @@ impl ReplicaHistory {
             // Someone outside Portolan made the node a master. Return 0, so that all its writes count as possibly
             // missing at the shard's real master.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
-            // For a node that is in no cluster, never return `None`, which would make the caller skip comparing the
-            // node's log with its master's. The comparison is needed because the master may have lost writes while the
-            // node was away.
+            // Never return `None` for a node that is in no cluster. The caller would then not compare the node's log
+            // with its master's. That comparison is needed: the master may have lost writes while the node was away.
             ClusterState::Outside => {
                 self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
             }
@@ -27,25 +26,25 @@ impl ReplicaHistory {
         }
     }
 
-    /// Whether a node's log must be compared with its new master's, because sequence numbers alone may mislead in two
-    /// cases. A former master may have lost writes and then accepted different ones under the same numbers. And a
-    /// replica's higher number may be harmless, if its old master already follows the new master and relays the new
-    /// master's writes.
+    /// Whether a node's log must be compared with its new master's. Sequence numbers alone can mislead in two cases.
+    /// First, a former master may have lost writes and then accepted different ones under the same numbers. Second, a
+    /// replica's higher number may be harmless: its old master may already be relaying the new master's writes.
     pub(crate) fn is_in_doubt(&self, probe: &Probe, limit: u64) -> bool {
         let may_mislead = probe.role == Role::Master || !self.is_recorded && probe.sequence > limit;
         may_mislead && limit > 0 && probe.sequence > 0 && self.shared_up_to.is_none()
     }
 }
 
-/// Corrects `limit`, the estimated last sequence number up to which a node and its master have the same writes, with
-/// the result of comparing their logs.
+/// `limit` estimates the last sequence number up to which a node and its master have the same writes. This corrects the
+/// estimate with the result of comparing their logs.
 pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>) -> u64 {
     let has_lost = probe.role == Role::Master
         && probe.cluster_state != ClusterState::Outside
         && probe.sequence < limit;
     match compared {
-        // The master has all writes that the node has now, so their shared history reaches the node's current sequence
-        // number. The node's later writes do not count as shared, because they may still come from the old master.
+        // The master has every write that this node has now. So their shared history extends to the node's current
+        // sequence number. Later writes on the node do not count as shared, because they may still come from the old
+        // master.
         Some(LogComparison::Contained) => probe.sequence,
         Some(LogComparison::Diverged { shared: Some(shared), .. }) => limit.min(shared),
         _ if has_lost => 0,
@@ -56,8 +55,8 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
     }
 }
 
-/// The writes of a node that its shard's master lacks. `sequence` is the node's sequence number, and `limit` is the
-/// last one up to which both have the same writes. `None` if there are no such writes.
+/// Counts the writes that a node has and its shard's master lacks. `sequence` is the node's sequence number. Both have
+/// the same writes up to the sequence number `limit`. `None` if there are no such writes.
 pub(crate) fn beyond(limit: Option<u64>, sequence: u64) -> Option<StrayWrites> {
     let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
     Some(StrayWrites { writes, sequence, has_topology: false })

@@ -25,7 +25,7 @@ pub enum Pushed {
     Changed,
     /// The node already had this topology.
     Unchanged,
-    /// The node has writes that its shard does not have.
+    /// The node has writes that its shard's master does not have.
     Strayed(StrayWrites),
     /// The replica has not taken over, because the master that it was to replace has restarted and has accepted writes
     /// since. A takeover would lose them, so the failover must be reverted.
@@ -40,8 +40,8 @@ pub struct StrayWrites {
     pub writes: u64,
     /// The node's sequence number at the time when the writes that its shard lacks were counted.
     pub sequence: u64,
-    /// Whether the node's writes that its shard lacks were found only after the node had applied the new topology. If
-    /// false, the topology was not sent yet, and is sent once the loss of these writes is recorded
+    /// Whether the node had already applied the new topology when its stray writes were found. Stray writes are those
+    /// that the rest of its shard lacks. If false, the topology is held back until their loss is recorded
     /// ([`ReplicaHistory::is_recorded`]).
     pub has_topology: bool,
 }
@@ -58,8 +58,8 @@ pub struct ReplicaHistory {
     pub synced_at: u64,
     /// Whether the replica got a topology from outside Portolan, which makes its topology version meaningless.
     pub has_foreign_topology: bool,
-    /// The sequence number at which the node's history diverged from the shard's, if it restarted as the master with
-    /// less data.
+    /// The sequence number at which this node's write history diverged from the shard's. Set only if the node was the
+    /// master and restarted with less data.
     pub shared_up_to: Option<u64>,
     /// Whether Portolan has already recorded that the replica may have writes that its shard does not have.
     pub is_recorded: bool,
@@ -87,16 +87,17 @@ pub struct Topology {
     pub members: Vec<TopologyNode>,
     /// Nodes that were removed or are gone for good, for engines whose nodes remember them.
     pub removed: Vec<NodeId>,
-    /// The slots that are being migrated. Where the nodes manage slot ownership themselves, the topology does not
-    /// determine who owns these slots.
+    /// The slots that are being migrated. Redis and Valkey cluster nodes manage slot ownership themselves, so for them
+    /// this topology does not decide who owns these slots.
     pub migrating: SlotSet,
-    /// The slot ranges whose migration may have moved only some of their keys, each with the master of its target
-    /// shard. Stopped migrations are included.
+    /// The slot ranges that a migration may have left half moved, even if that migration was stopped. Each comes with
+    /// the id of the master that receives the keys.
     pub imports: Vec<(SlotRange, NodeId)>,
     /// The slots whose last migration has moved all of their keys.
     pub migrated: SlotSet,
-    /// Masters that Portolan has chosen and that have not reported the master role yet. Where nodes hold their own
-    /// elections, applying a topology promotes only these nodes, and leaves all other election results alone.
+    /// The nodes that Portolan has chosen as masters, but that do not report the master role yet. Some servers hold
+    /// their own elections. There, applying a topology promotes only these nodes and leaves all other election results
+    /// alone.
     pub appointed: Vec<NodeId>,
     /// The replication histories of the replicas, for kinds of server that do not compare histories on their own.
     pub histories: Vec<ReplicaHistory>,

@@ -221,7 +221,7 @@ impl Twin {
         self.look(node, |node| node.data.get(key))?
     }
 
-    /// All keys of a node, whether it serves them or not.
+    /// All keys that a simulated node stores, including those in slots that it does not serve.
     pub fn keys(&self, node: &NodeAddr) -> Vec<Arc<str>> {
         self.look(node, |node| node.data.keys()).unwrap_or_default()
     }

@@ -31,7 +31,7 @@ pub enum ShardsError {
     /// The request conflicts with another cluster. Only a client that may read that cluster is told its name.
     #[error("{plain}")]
     OtherCluster {
-        /// The conflicting cluster.
+        /// The other database cluster, with which the request conflicts.
         other: ClusterRef,
         /// A form of this error that does not reveal the name of the conflicting cluster.
         plain: Box<Self>,

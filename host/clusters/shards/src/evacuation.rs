@@ -1,8 +1,8 @@
 //! Decides the next step for a cluster during the evacuation of a site, or the site's return.
 //!
-//! Each step follows from the stored cluster and fresh probes alone, so any leader can take the next one. The changes
-//! that the site's return must undo are recorded on the affected nodes, so the record disappears when a node is
-//! removed.
+//! Each step depends only on the stored cluster and fresh probes, so any leader can take the next one. The site's
+//! return must undo the evacuation's changes. Each change is noted in the affected node's stored entry, so the note
+//! disappears when the node is removed.
 
 use portolan_engine::{NodeId, Role};
 use portolan_types::message;
@@ -51,7 +51,8 @@ impl Relocation<'_> {
 }
 
 impl Cluster {
-    /// Ends the drains that the evacuation of `site` has made, and leaves the masters where they are.
+    /// Marks the nodes that were drained for the evacuation of `site` as in service again. The masters stay where they
+    /// are.
     pub(crate) fn forget_evacuation(&mut self, site: &str) {
         let nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for node in nodes.filter(|node| node.mark_of(site).is_some()) {
@@ -101,8 +102,8 @@ pub(crate) struct RelocationStep {
 }
 
 impl RelocationStep {
-    /// Decides the next step. `outlooks` is the forecast for each shard, made from the same probes. With `force`,
-    /// masters that cannot move are left in place.
+    /// Decides the next step of moving a cluster's masters between sites. `outlooks` predicts the outcome for each
+    /// shard, from the same probes as `survey`. With `force`, masters that cannot move are left in place.
     pub(crate) fn decide(
         survey: Survey<'_>,
         relocation: Relocation<'_>,
@@ -156,8 +157,8 @@ impl RelocationStep {
             }
             if node.role == Role::Slave && !node.is_drained {
                 (node.is_drained, node.mark(site).has_drained) = (true, true);
-                // Record here that the drained node may not elect itself master, so that all such flags are stored in
-                // one write. Separate writes for each node would conflict with each other.
+                // A drained node must not elect itself master. Set that flag here already, so that the flags of all
+                // nodes are stored in one write. Separate writes for each node would conflict.
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;

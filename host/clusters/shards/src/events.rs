@@ -106,7 +106,8 @@ pub fn is_mishap(event: &Event) -> bool {
     }
 }
 
-/// Whether an event reports a failover without a handover from the old master, so that writes may have been lost.
+/// Whether an event reports a failover that may have lost writes, because the old master did not hand over in an
+/// orderly way.
 pub fn may_have_lost_writes(event: &Event) -> bool {
     event.kind == EventKind::Failover
         && is_mishap(event)
@@ -134,8 +135,9 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// Builds a second `writes-lost` event for a former master if the first event reported too few lost writes. `suggested`
-/// is the earlier estimate from sequence numbers, and `logged` is the count from comparing replication logs.
+/// Builds a second `writes-lost` event for a former master, if the first event reported too few lost writes.
+/// `suggested` is the first event's count, estimated from sequence numbers. `logged` is the later count from comparing
+/// replication logs.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,

@@ -18,10 +18,10 @@ use crate::keys;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
-/// The topic under which members ask one another whether they reach a node.
+/// The topic of a question between Raft members: can you reach this database node?
 pub(crate) const REACH: &str = "shards/reach";
-/// When the members vote on whether a node is reachable and a majority has answered, this is how long to wait for each
-/// further vote. The wait lets the resulting event usually report all votes.
+/// Members vote on whether a node is reachable. Once a majority has answered, each further vote is awaited for this
+/// long. That way, the resulting event can usually report all votes.
 const STRAGGLERS: Duration = Duration::from_millis(50);
 
 /// What cluster management needs from the Raft group. All keys are in the store's `shards` space.
@@ -188,8 +188,8 @@ impl Group for Member {
     }
 }
 
-/// Adds the other voters' answers on whether a database node is down to `votes`. Once there is a majority, it waits
-/// only briefly for the remaining voters, because they may have been lost together with the node.
+/// Collects the other voters' answers on whether a database node is down, and adds them to `votes`. Once there is a
+/// majority, it waits only briefly for the rest. They may have been lost together with the node.
 async fn count_votes(
     mut votes: DownVotes,
     mut answers: FuturesUnordered<impl Future<Output = Option<bool>>>,

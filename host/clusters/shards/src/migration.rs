@@ -101,8 +101,8 @@ pub struct Job {
     /// Whether the migration starts even if no replica in the target shard is replicating from its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// The target master's node id, process id and sequence number at the start of the last attempt, for detecting its
-    /// restart. Kept until that attempt's outcome is known.
+    /// The master that receives the migrated keys: its node id, process id and sequence number when the last attempt
+    /// started. They reveal a restart of that master. They are kept until the attempt's outcome is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
@@ -119,7 +119,8 @@ pub struct ImportProcess {
 }
 
 impl Job {
-    /// Whether the target's report `arrival` proves that this job has delivered the slots.
+    /// Whether `arrival`, the target shard's report about the slots, proves that this migration job has moved them
+    /// there.
     pub(crate) fn is_proven_by(&self, arrival: Arrival) -> bool {
         arrival == Arrival::Served || arrival == Arrival::Remembered && !self.was_there
     }

@@ -61,7 +61,7 @@ pub struct Shard {
     /// Whether Portolan has chosen a new master that has not been seen in that role yet.
     #[serde(default)]
     pub is_switching: bool,
-    /// The master that the current one replaces.
+    /// The id of the shard's previous master, which the current master replaces.
     #[serde(default)]
     pub replaced: Option<NodeId>,
     /// The points in the shard's history at which its master changed.
@@ -73,8 +73,8 @@ pub struct Shard {
     /// The data that the shard's master has lost. It is kept until an operator accepts the loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
-    /// The old master's writes that the replica chosen in a failover lacks. This is kept until that replica has taken
-    /// over.
+    /// The old master's writes that are missing on the replica chosen to replace it. This is kept until that replica
+    /// has taken over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortfall: Option<Shortfall>,
 }
@@ -90,10 +90,10 @@ pub struct Shortfall {
     pub got: u64,
 }
 
-/// A lossless failover from a master that still answers. First, only the master is sent a topology in which its
-/// successor owns the slots, so it stops accepting writes but keeps feeding its replicas. Both the API request and the
-/// leader's control loop then wait for the successor to catch up, and the first to see that completes the failover. If
-/// catching up takes too long, the leader gives the slots back to the old master.
+/// A lossless failover from a master that still answers. First, only the master gets a topology in which its successor
+/// owns the slots. The master then stops accepting writes, but keeps feeding its replicas. The API request and the
+/// leader's control loop both wait for the successor to catch up. Whichever sees that first completes the failover. If
+/// it takes too long, the leader gives the slots back to the old master.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The replica that takes over.
@@ -130,7 +130,7 @@ impl Loss {
     }
 
     /// Whether an operator has accepted this data loss although a replica still has the lost writes. That replica may
-    /// then be overwritten. False if no replica has the writes.
+    /// then be overwritten. False if no replica has them.
     pub(crate) fn is_keeper_given_up(&self) -> bool {
         self.is_accepted && self.kept_by.is_some()
     }
@@ -176,12 +176,13 @@ impl Shard {
         }
     }
 
-    /// Whether the shard's master is fenced and waits for its successor to catch up.
+    /// Whether the shard is in a planned failover. The master's writes are then blocked until its successor has caught
+    /// up.
     pub fn is_handing_over(&self) -> bool {
         self.handover.is_some()
     }
 
-    /// Whether a node was the previous master and has no acknowledged write that the current master lacks.
+    /// Whether `node` is the shard's previous master, and the current master has every write that it acknowledged.
     pub fn has_handed_over(&self, node: &Node) -> bool {
         node.has_synced && self.replaced.as_ref() == Some(&node.id)
     }
@@ -225,8 +226,8 @@ pub struct Cluster {
     /// these sites to those at the cluster's home site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
-    /// Whether enough Redis Sentinels to run a failover were monitoring the nodes when the leader last checked. Stored
-    /// only once all members support feature level 4.
+    /// Whether Redis Sentinels can fail over this cluster: enough of them were monitoring its nodes at the leader's
+    /// last check. Stored only once all members support feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_left_to_sentinels: bool,
     /// The credentials for the Sentinel from which the cluster was imported, if it needs a password. Stored from
@@ -237,8 +238,8 @@ pub struct Cluster {
     /// Stored from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_watched: bool,
-    /// Whether the cluster was restored from a backup, and no operator has chosen since whether Portolan manages it or
-    /// only watches it. This field is stored only once the Raft group has reached feature level 4.
+    /// Whether the cluster was restored from a backup and still awaits an operator's choice between managing and only
+    /// watching it. This field is stored only once the Raft group has reached feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
 }

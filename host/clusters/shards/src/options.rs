@@ -88,8 +88,8 @@ pub struct ShardsOptions {
     pub probe_interval_ms: u64,
     /// How long a probe waits for an answer, in milliseconds.
     pub probe_timeout_ms: u64,
-    /// After how many probes in a row without an answer a master is replaced, if a majority of the voters cannot reach
-    /// it either. With the default probe options, a master that may only be stalled gets at least 5 seconds, or 10 if
+    /// A master is replaced after this many unanswered probes in a row, if a majority of the voters cannot reach it
+    /// either. With the default probe options, a master that may only be stalled gets at least 5 seconds. It gets 10 if
     /// it still accepts connections.
     pub failover_after: u32,
     /// No automatic failover while more than this percentage of a cluster's nodes does not answer: that
@@ -132,7 +132,7 @@ pub struct ClusterSettings {
     pub probe_timeout_ms: Option<u64>,
     /// After how many unanswered probes in a row a master is replaced. Overrides [`ShardsOptions::failover_after`].
     pub failover_after: Option<u32>,
-    /// The percentage of silent nodes above which automatic failover stops. Overrides
+    /// Automatic failover stops when more than this percentage of the nodes do not answer. Overrides
     /// [`ShardsOptions::safe_mode_percent`].
     pub safe_mode_percent: Option<u32>,
     /// Whether masters that are down are replaced automatically. Overrides [`ShardsOptions::automatic_failover`].

@@ -10,11 +10,11 @@ use async_trait::async_trait;
 
 use crate::options::{ClusterSettings, ShardsOptions};
 
-/// The shortest time for which a master must be silent before it is replaced. It must also miss `failover_after`
-/// probes.
+/// How long a master must fail to answer, at least, before it is replaced. It must also miss `failover_after` probes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Patience {
-    /// If a master's machine accepts no connections, how long the master may fail to answer before it is replaced.
+    /// How long a master may go without answering before it is replaced, if its machine does not even accept
+    /// connections.
     pub(crate) silent: Duration,
     /// How long a master that accepts connections may go without answering before it is replaced.
     pub(crate) hung: Duration,
@@ -24,9 +24,9 @@ impl Patience {
     pub(crate) const USUAL: Self =
         Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
-    /// The minimum times for which a master of this cluster must be unresponsive before a failover. There is no minimum
-    /// if an operator has asked for other timing, by setting `failover_after` or faster probes. `options` must already
-    /// include the cluster's overrides from `settings`.
+    /// Returns how long a master of this cluster must at least be unresponsive before a failover. The minimums are zero
+    /// if the operator has set `failover_after` or faster probes. `options` must already include the cluster's
+    /// overrides from `settings`.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
         let usual = ShardsOptions::default();
         let is_chosen = settings.failover_after.is_some()

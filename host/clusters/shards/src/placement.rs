@@ -39,8 +39,8 @@ impl Placement {
     }
 }
 
-/// Orders nodes so that each group of `per_shard` consecutive nodes spans as many sites and hosts as possible. The
-/// first node of a group, its master, has the best priority, and among equals is on the host with the fewest masters.
+/// Orders nodes so that each run of `per_shard` nodes, a future shard, spans as many sites and hosts as possible. Each
+/// shard's first node is its master: the node with the best priority. Ties go to the host with the fewest masters.
 pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     let count = (nodes.len() / per_shard).max(1);
     let given: HashMap<_, _> = nodes.iter().map(|node| node.addr.clone()).zip(0..).collect();
@@ -65,7 +65,7 @@ pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> 
 }
 
 impl Cluster {
-    /// Whether any node of the cluster has a site, or is marked by a site evacuation that has not been undone yet.
+    /// Whether any node of the cluster is assigned to a site, or is still marked as evacuated from one.
     pub fn has_sites(&self) -> bool {
         self.nodes().any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
     }

@@ -134,8 +134,8 @@ impl Shard {
         has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
     }
 
-    /// Whether a node outside cluster mode needs no reconfiguration: it already has the role and the master that the
-    /// store records for it, or it is a new, empty replica.
+    /// Whether a node outside cluster mode needs no reconfiguration. That is so if its role and master match the stored
+    /// ones, or if it is a new, empty replica.
     pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
         let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
         probe.role == node.role && !self.is_left_by(probe)

@@ -13,7 +13,8 @@ use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
 
-/// Sets the managed clusters of a backup to watched or managed in the new group, according to `mode`.
+/// Adjusts the clusters of a backup that is being restored. `mode` says whether the new Raft group only watches them,
+/// or manages those that the old group managed.
 pub fn restore_clusters(restoration: &mut Restoration, mode: Mode) {
     restoration.update(Space::Shards, keys::CLUSTERS, |cluster: &mut Cluster| match mode {
         Mode::Watch => *cluster = Cluster { is_restored: false, ..cluster.left_to_others() },
@@ -56,8 +57,8 @@ pub(crate) struct FirstSightings {
 }
 
 impl FirstSightings {
-    /// Returns whether the probe results show that something else manages the cluster: since its first probe, a node
-    /// has got a new topology version or has been removed. Also records each node's first probe.
+    /// Returns whether another controller seems to manage the cluster. The sign is that a node has a new topology
+    /// version, or was removed, since its first probe. Also records each node's first probe, for later comparison.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
         // Look only at nodes that have the shard's data. Portolan may itself have reset the others, for a full copy or
         // a removal, so their state does not show that another controller is active.

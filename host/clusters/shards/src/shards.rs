@@ -128,8 +128,8 @@ impl Shards {
         }
     }
 
-    /// Sets the source of site health, which the leader asks whether a silent master's site is lost. Only the first
-    /// call has an effect.
+    /// Sets the source of site health. When a master stops answering, the leader asks this source whether the master's
+    /// whole site is lost. Only the first call has an effect.
     pub fn use_site_health(&self, sites: Box<dyn SiteHealth>) {
         self.nodes.site_health.get_or_init(|| sites);
     }

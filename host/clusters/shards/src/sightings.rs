@@ -18,7 +18,7 @@ const REFUSES_MS: u64 = 5_000;
 /// How long a master that was never seen to accept writes may refuse them before that counts as a failure, in
 /// milliseconds. This allows for a new cluster, whose nodes refuse writes until they have discovered one another.
 const NEVER_TOOK_MS: u64 = 15_000;
-/// The most unread observations of failures that are kept for one cluster.
+/// How many observed failures of one cluster are kept until they have been read.
 const KEPT: usize = 16;
 
 /// The observed state of a cluster after a probe round in which something changed. An empty list of shards means that
@@ -82,8 +82,9 @@ pub(crate) struct Lookout {
 }
 
 impl Lookout {
-    /// Records a probe round. `cluster` is the probed cluster, and `after` is the cluster after the leader's decision.
-    /// Returns the observed state of all shards if anything has changed.
+    /// Records the results of probing all nodes of a cluster once. `cluster` is the cluster as it was probed, and
+    /// `after` includes the changes that the leader then decided on. Returns the observed state of all shards if
+    /// anything has changed.
     pub(crate) fn look(
         &mut self,
         (cluster, after): (&Cluster, &Cluster),
@@ -94,8 +95,8 @@ impl Lookout {
         let pairs = cluster.probed(seen).zip(&after.shards);
         let mut shards =
             Vec::from_iter(pairs.map(|(shard, after)| self.shard(shard, after, times)));
-        // Once one shard is confirmed to refuse writes, treat the other shards' refusals as confirmed too: when some
-        // slots have no master, all Redis and Valkey masters refuse writes.
+        // When some slots have no master, all Redis and Valkey masters refuse writes. So once one shard's refusal is
+        // confirmed, treat the other shards' refusals as confirmed too.
         if shards.iter().flat_map(|it| &it.stall).any(|it| it.is_confirmed) {
             let refusing = shards.iter_mut().filter(|it| it.failing.is_empty());
             refusing.flat_map(|it| &mut it.stall).for_each(|it| it.is_confirmed = true);
@@ -147,9 +148,8 @@ impl Lookout {
                 let last = self.processes.insert(id, (master.id.clone(), process.clone()));
                 let is_restarted =
                     last.is_some_and(|(node, last)| node == master.id && last != process);
-                // A shard's write outage, caused by a restart or a failed master, may be over before the probes have
-                // confirmed it. Keep reporting it for one more probe round, marked as confirmed, so that it is still
-                // counted.
+                // A restart or a failed master can interrupt a shard's writes so briefly that the probes never confirm
+                // the outage. Report such an outage as confirmed for one more probe round, so that it is still counted.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
                     false => failing.iter().any(|node| node.addr == it.addr),
@@ -211,8 +211,8 @@ impl Sightings {
         std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
     }
 
-    /// Drops the queued observations of clusters that are older than `since_ms`. A cluster with none left gets its
-    /// latest observation queued again, so that the next [`take`](Self::take) covers every cluster.
+    /// Drops the queued cluster observations that were made before `since_ms`. If a cluster has none left, its latest
+    /// observation is queued again. So the next [`take`](Self::take) covers every cluster.
     pub fn rewind(&self, since_ms: u64) {
         let SightingsByCluster { latest, unread } = &mut *self.0.lock();
         unread.retain(|_, all| {
@@ -232,8 +232,8 @@ mod tests {
     use super::*;
     use crate::model::samples::cluster;
 
-    /// Simulates one probe round of a two-node shard whose nodes report these roles and process ids. Returns whether
-    /// the shard is then confirmed as having been unable to take writes.
+    /// Simulates one probe round of a two-node shard, whose nodes report these roles and process ids. Returns whether
+    /// the round confirms a write outage of the shard.
     fn confirms(lookout: &mut Lookout, cluster: &Cluster, nodes: [(Role, &str); 2]) -> bool {
         let seen = nodes.map(|(role, process)| {
             Ok(Probe {

@@ -39,12 +39,13 @@ impl ClusterStore {
         Self { group, metrics: Arc::new(metrics) }
     }
 
-    /// Whether the fields and events of [`Feature::ClusterSafety`] may be written.
+    /// Whether all members run a release that supports [`Feature::ClusterSafety`]. Only then may that feature's fields
+    /// and events be stored.
     pub(crate) fn is_upgraded(&self) -> bool {
         self.group.supports(Feature::ClusterSafety)
     }
 
-    /// Whether all members support feature level 4. That level lets the store record which server process is each node,
+    /// Whether all members support feature level 4. From that level, the store may record each node's server process,
     /// and whether Portolan manages or only watches a cluster.
     pub(crate) fn is_at_level_4(&self) -> bool {
         self.group.supports(Feature::NodeIdentity)
@@ -237,7 +238,8 @@ impl ClusterStore {
         .await
     }
 
-    /// Removes detached nodes from the list of nodes to detach.
+    /// Forgets the nodes in `ids`, once they have been detached. Until then, removed nodes are kept in the cluster's
+    /// `leaving` list.
     pub(crate) async fn clear_leaving(
         &self,
         cluster_ref: &ClusterRef,

@@ -54,8 +54,8 @@ impl<'a> Survey<'a> {
         leaving.collect()
     }
 
-    /// Predicts the effect of undoing the evacuation of `site`. It lists each shard whose master would move back there,
-    /// and each shard with a node there that cannot return to service.
+    /// Predicts the effect of undoing the evacuation of `site`. It lists the shards whose master would move back to the
+    /// site. It also lists the shards whose node at the site cannot return to service.
     pub(crate) fn returning(self, site: &str) -> Vec<ShardOutlook> {
         let returning = self.shards().filter_map(|shard| {
             let mut replicas = shard.replicas().filter(|(_, seen)| failure(seen).is_none());

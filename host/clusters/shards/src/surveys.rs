@@ -1,5 +1,6 @@
-//! The last probes of the nodes of clusters with sites, and of replica sets. The leader keeps them, so that forecasts
-//! and the Sentinel port need not contact any node.
+//! The latest probe results for the nodes of replica sets and of clusters that are assigned to sites. The leader keeps
+//! them so that two features need not contact any node. These are the Sentinel port and the predictions of what losing
+//! a site would cause.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -68,7 +68,7 @@ pub struct AdoptionReport {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReleaseSpec {
-    /// The names whose record sets are released; at most 10,000.
+    /// The DNS names whose record sets Portolan stops managing; at most 10,000. The records stay at the provider.
     pub names: Vec<String>,
     /// Whether to release the record sets of the whole zone. Give either this or `names`.
     pub all: bool,
@@ -98,8 +98,8 @@ impl Adoption {
         let zone = zone_name(zone)?;
         let names = parse_names(&zone, &spec.names)?;
         let (scope, recorder) = (scope_of(&names), Recorder::new(self.store()));
-        // An adoption attempt that loses a race with another write may already have added the zone and stored some
-        // names. Remember what the first attempt found, so that the adoption report counts that work too.
+        // Adopting the zone is retried if it conflicts with another write. The failed attempt may already have added
+        // the zone and stored some names. So keep what the first attempt found, and count it in the final report.
         let at_first = OnceLock::new();
         until_settled(|| async {
             let holders = self.holders(&zone, spec.provider.as_deref(), right).await?;
@@ -109,7 +109,8 @@ impl Adoption {
             }
             let mut drafts = self.drafts(holders.all, &scope).await?;
             check_found(&drafts, &names)?;
-            // The embedded DNS server reports any unknown zone as empty, so an empty zone may be a typing error.
+            // Refuse to adopt an empty zone: its name may be mistyped. The embedded DNS server reports any unknown zone
+            // as empty.
             if added_to.is_some() && drafts[0].observed.sets.is_empty() {
                 let reason = message!(
                     "adopt-the-provider-has-no-records-at",

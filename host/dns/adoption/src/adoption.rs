@@ -45,9 +45,10 @@ pub(crate) struct ReadZone {
 
 /// The DNS providers from which an adoption request reads a zone's records.
 pub(crate) struct Holders {
-    /// The providers; never empty. The provider that the request names comes first.
+    /// The DNS providers from which the zone's records are read; never empty. The provider named in the request comes
+    /// first.
     pub(crate) all: Vec<(ZoneCopy, CopyBinding)>,
-    /// Whether the providers already serve the zone. If not, `all` has exactly one entry.
+    /// Whether the zone is already configured in Portolan with these providers. If not, `all` has exactly one provider.
     pub(crate) is_served: bool,
 }
 
@@ -164,8 +165,8 @@ impl Adoption {
         self.zones.get(key, must_be_new, read).await
     }
 
-    /// Loads the names in `scope` from the store and from each provider. Returns one editable copy of that state per
-    /// provider, on which changes can be planned.
+    /// Loads the record sets of the names in `scope`, from the store and from each DNS provider. Returns one draft per
+    /// provider: an editable copy of this data for planning changes.
     pub(crate) async fn drafts(
         &self,
         holders: Vec<(ZoneCopy, CopyBinding)>,

@@ -109,9 +109,9 @@ impl Adoption {
         records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
-    /// Builds the transaction that stores the new sites, the service, the assignment of its ISP lines to sites, and the
-    /// fact that Portolan now manages its records. The transaction does not delete the operator-defined records that
-    /// the service replaces.
+    /// Builds the transaction that turns a name's static records into a DNS service. It stores the new sites, the
+    /// service, and which sites serve each ISP line. It also marks the service's records as managed by Portolan. It
+    /// does not delete the operator-defined records that the service replaces.
     async fn writes(
         &self,
         drafts: &[ZoneDraft],
@@ -166,7 +166,8 @@ pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordDa
     sets
 }
 
-/// Proposes a service to replace a name's records, both operator-defined and unmanaged.
+/// Proposes a service to replace the records of a DNS name. It covers both the records that an operator defined in
+/// Portolan and those that Portolan does not manage.
 fn proposal_for(
     zone: &ZoneName,
     drafts: &[ZoneDraft],
@@ -284,8 +285,8 @@ fn check_changes(
     Err(SteeringError::Conflict(reason))
 }
 
-/// Refuses new sites that would change the records of an existing service which runs at all sites. This can happen
-/// although the new sites serve no lines: the first site with an IPv6 address, for example, gives such a service AAAA
+/// Refuses new sites if they would change the DNS records of an existing service that runs at all sites. Even a site
+/// that serves no ISP line can do so. For example, the first site with an IPv6 address gives such a service AAAA
 /// records.
 pub(crate) fn check_other_services(
     before: &SteeringSnapshot,

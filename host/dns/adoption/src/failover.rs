@@ -37,7 +37,8 @@ const MAX_SERVERS: usize = 16;
 /// reads the provider.
 const PAUSES: [u64; 6] = [100, 200, 500, 1_000, 2_000, 4_000];
 
-/// The service that a failover request asks for, with the result of one run of its health check at each server.
+/// A DNS failover service that a user has requested and that is not stored yet. It comes with the result of one health
+/// check of each of its servers.
 struct Candidate {
     service: Service,
     servers: Vec<CheckedServer>,
@@ -225,8 +226,8 @@ impl Adoption {
         }
     }
 
-    /// Completes the `fields` of a failover service and runs its health check. By default, picks the strongest check
-    /// (HTTPS, then HTTP, then TCP) that the first live server passes.
+    /// Builds a DNS failover service from `fields`, and tries its health check on the servers. By default it prefers
+    /// HTTPS, then HTTP, then TCP. It picks the first of these checks that the first live server passes.
     async fn best_candidate(
         &self,
         spec: &NameFailoverSpec,
@@ -347,8 +348,9 @@ impl Adoption {
         .await
     }
 
-    /// Updates the existing failover service of a name. One transaction stores the service and any sites that it newly
-    /// needs, and adopts the DNS records that were added at the name since the service was created.
+    /// Updates the existing failover service of a domain name, in one transaction. It stores the service and any new
+    /// sites that it needs. It also takes over the DNS records that were added at the name since the service was
+    /// created.
     async fn update(
         &self,
         spec: &NameFailoverSpec,
@@ -412,8 +414,8 @@ impl Adoption {
         is_watched: bool,
     ) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
-            // Wait until both the provider's records and the name servers' answers match the desired records. Both are
-            // checked because the provider is read first, so what was read there can be older than the answers.
+            // Wait until both the records at the DNS provider and the name servers' answers match the desired records.
+            // The provider is read first, so its records may still be old when the answers are already right.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
             zone.error.is_some()
                 || lines.all(|it| {

@@ -18,8 +18,8 @@ pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
     /// The zone and provider that this cache belongs to. If either changes, the cache is rebuilt.
     source: Option<(ZoneCopy, BindingIdentity)>,
-    /// The store revision at which the cached set of owned record keys was last updated, and the number of stored
-    /// ownership documents at that revision.
+    /// The store revision at which this cache was last updated, and the number of ownership documents then. Those
+    /// documents list the record sets that Portolan manages.
     seen: (Revision, usize),
 }
 
@@ -37,9 +37,9 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // Rebuild the cache if a document that lists the record sets owned by Portolan was deleted. To detect that,
-        // count the documents that already existed at the last cache update: after a deletion, there are fewer than
-        // that update counted.
+        // Portolan lists the record sets that it owns in stored documents. Rebuild the cache if one of these was
+        // deleted. To detect that, count the documents that are no newer than the last cache update. A deletion makes
+        // this count smaller than it was then.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

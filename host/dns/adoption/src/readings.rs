@@ -14,8 +14,8 @@ use tracing::Instrument as _;
 
 /// How long the result of a provider read stays in the cache.
 const KEPT: Duration = Duration::from_secs(600);
-/// If the request that started a provider read gives up waiting, the result counts as fresh for this long, so that a
-/// retry can use it. Milliseconds.
+/// A request may stop waiting for the DNS provider read that it started. The result then counts as fresh for this many
+/// milliseconds, so that a retry can use it.
 const UNCLAIMED_MS: u64 = 60_000;
 /// The most items in all cached results together. Beyond this the oldest results are dropped, but never the newest.
 const MAX_ITEMS: usize = 250_000;
@@ -85,8 +85,9 @@ impl<T> Default for Readings<T> {
 }
 
 impl<T: Send + Sync + 'static> Readings<T> {
-    /// Returns the cached result, or else runs `read`, which also returns its number of items. Concurrent requests
-    /// share one read. The read continues if they give up, so that a slow zone is ready for the next request.
+    /// Returns the cached result for `key`, or else runs `read`. `read` returns the result and the number of items in
+    /// it. Concurrent requests share one read. The read continues even if they all give up, so that a slow DNS zone is
+    /// ready for the next request.
     pub(crate) async fn get(
         &self,
         key: ReadingKey,

@@ -1,5 +1,5 @@
-//! Applies a push, the request in which a CocoaSyncer deployment sends its nodes, services and DNS accounts. Answers
-//! with the current state.
+//! Applies a push from CocoaSyncer, an earlier DNS failover tool, and answers with the current state. A push is a
+//! request with a deployment's nodes, services and DNS accounts.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     let member = steering.member();
     let leadership = *member.leadership().borrow();
-    // CocoaSyncer stores the role that this member reports when it is added, and sends its configuration only to
-    // followers. So a member that is still waiting to be added must not report itself as leader.
+    // A member that waits to be added to CocoaSyncer (an earlier DNS failover tool) must not report itself as leader.
+    // CocoaSyncer stores the role that it sees when it adds the member, and sends its configuration only to followers.
     let is_waiting = DeploymentRole::of(steering, &snapshot) == DeploymentRole::Waiting;
     let is_leader = leadership.is_self && !is_waiting;
     let facts = MemberFacts {
@@ -49,7 +49,8 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
 /// The result of applying a configuration that CocoaSyncer has pushed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// Whether the pushed configuration changed anything. CocoaSyncer nodes send the same one regularly.
+    /// Whether the pushed configuration changed anything. The nodes of CocoaSyncer (an earlier DNS failover tool)
+    /// regularly resend the same one.
     pub changed: bool,
     /// The parts of the pushed configuration that could not be applied. Each message names the field in the request.
     pub left_out: Vec<Message>,
@@ -57,8 +58,8 @@ pub struct PushOutcome {
 
 /// Applies the nodes, services and DNS accounts that CocoaSyncer has pushed, and replicates them.
 ///
-/// Each provider, site and service is stored separately. If applying a configuration that CocoaSyncer pushed was
-/// interrupted, sending it again completes the work.
+/// Each provider, site and service is stored separately, so an interruption can leave the push half applied. Pushing
+/// the same configuration again completes it.
 ///
 /// # Errors
 /// If the store does not answer.
@@ -146,8 +147,8 @@ async fn change_binding(
     Ok(true)
 }
 
-/// Stores the data from CocoaSyncer for which Portolan's sites, services and providers have no fields. Returns whether
-/// the request changed anything.
+/// Stores the fields of a request from CocoaSyncer (an earlier DNS failover tool) that have no place in Portolan's own
+/// model. Returns whether the request changed anything.
 async fn store_contract_data(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,
@@ -189,7 +190,8 @@ async fn store_contract_data(
     Ok(true)
 }
 
-/// Encrypts the new secrets of CocoaSyncer nodes with the cluster key.
+/// Encrypts newly received node secrets with the cluster key. The nodes belong to CocoaSyncer, an earlier DNS failover
+/// tool.
 fn seal_secrets(steering: &Steering, desired: &mut DesiredDeployment) -> Result<(), SteeringError> {
     let secrets: BTreeMap<String, Hidden> = std::mem::take(&mut desired.secrets);
     for (node, secret) in secrets {
@@ -208,7 +210,8 @@ fn seal_secrets(steering: &Steering, desired: &mut DesiredDeployment) -> Result<
     Ok(())
 }
 
-/// The request body that creates the provider binding for a CocoaSyncer platform.
+/// The request body that creates a DNS provider account from a "platform". That is the word for such an account in
+/// CocoaSyncer, an earlier DNS failover tool.
 fn new_binding(name: &BindingName, change: &BindingChange) -> Value {
     json!({
         "name": name,

@@ -20,42 +20,49 @@ pub(crate) const KEY: &str = "contract";
 /// again.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ContractData>()];
 
-/// The pushed CocoaSyncer data that does not fit into sites, services or bindings. The store has one such document.
+/// Data pushed by CocoaSyncer (an earlier DNS failover tool) that does not fit into Portolan's sites, services or
+/// providers. The store has one such document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ContractData {
-    /// The extra data of each CocoaSyncer node, by the code of its site in lower case.
+    /// The data of each node from CocoaSyncer (an earlier DNS failover tool) that Portolan's sites have no fields for.
+    /// The key is the site's code in lower case.
     pub(crate) nodes: BTreeMap<String, NodeData>,
-    /// The services that were created from a configuration that CocoaSyncer pushed. A later one may remove them.
+    /// The services created from a configuration pushed by CocoaSyncer, an earlier DNS failover tool. A later push may
+    /// remove them.
     pub(crate) services: BTreeSet<ServiceName>,
-    /// Services from CocoaSyncer that no node runs. A Portolan service needs at least one site, so these services exist
-    /// only in this list.
+    /// Services received from CocoaSyncer (an earlier DNS failover tool) that none of its nodes runs. A Portolan
+    /// service needs at least one site, so these exist only in this list.
     pub(crate) idle: Vec<ManagedService>,
-    /// The parts of CocoaSyncer's last pushed configuration that could not be applied, and why.
+    /// The parts of the last configuration from CocoaSyncer (an earlier DNS failover tool) that could not be applied,
+    /// and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<Message>,
-    /// When a configuration from CocoaSyncer first changed something, in milliseconds since 1970.
+    /// When a configuration pushed by CocoaSyncer (the earlier DNS failover tool) first changed something, in
+    /// milliseconds since 1970.
     pub(crate) created_ms: u64,
     pub(crate) updated_ms: u64,
 }
 
-/// The pushed data of a CocoaSyncer node that does not fit into its site.
+/// Each node of CocoaSyncer, the earlier DNS failover tool, becomes a site. This holds the node's data that a site has
+/// no field for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeData {
     pub(crate) address: String,
     pub(crate) work_mode: String,
     pub(crate) network_type: NetworkType,
-    /// The CocoaSyncer node's ISP lines, kept here while its site has neither a member nor an address. Until the site
-    /// has one of the two, Portolan writes no DNS records for these lines; see [`super::convert`].
+    /// The ISP lines of a node from CocoaSyncer, an earlier DNS failover tool. They are kept here while the node's site
+    /// has neither a Portolan member nor an address. During that time Portolan writes no DNS records for these lines;
+    /// see [`super::convert`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isps: Option<Isps>,
-    /// When the node last reported, according to CocoaSyncer. Portolan's responses show this time if no member checks
-    /// the node's site.
+    /// When the node last reported, according to CocoaSyncer (an earlier DNS failover tool). Portolan's responses show
+    /// this time if no member runs health checks on the node's site.
     pub(crate) watch_dog: Timestamp,
     /// The node's own secret, sealed with the cluster key, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<String>,
-    /// Whether the site was created from a configuration that CocoaSyncer pushed. Only then may a later one remove the
-    /// site.
+    /// Whether the site was created by a configuration that CocoaSyncer (an earlier DNS failover tool) pushed. A later
+    /// push may remove only such sites.
     #[serde(rename = "made")]
     pub(crate) created_by_push: bool,
 }

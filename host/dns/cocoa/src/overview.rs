@@ -1,4 +1,4 @@
-//! The state of sites and services, for a public page: without codes, addresses and secrets.
+//! The state of sites and services, for display on a public page. It leaves out site codes, addresses and secrets.
 
 use std::collections::BTreeMap;
 

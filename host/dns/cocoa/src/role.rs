@@ -1,20 +1,23 @@
-//! This member's role in a CocoaSyncer deployment. It differs from the Raft role: a single member always leads its Raft
-//! group.
+//! This member's role towards the nodes of CocoaSyncer, an earlier DNS failover tool. It differs from the Raft role,
+//! because a lone member always leads its own Raft group.
 
 use portolan_consensus::Consistency;
 use portolan_steering::{Steering, SteeringError};
 
 use crate::snapshot::DeploymentSnapshot;
 
-/// This member's role towards the nodes of a CocoaSyncer deployment.
+/// This member's role towards the nodes that run CocoaSyncer (an earlier DNS failover tool whose API Portolan also
+/// serves).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeploymentRole {
-    /// No CocoaSyncer deployment has sent its list of nodes yet. The member accepts a configuration from one.
+    /// No deployment of CocoaSyncer, the earlier DNS failover tool, has sent its list of nodes yet. This member will
+    /// accept a configuration from one.
     Waiting,
-    /// The member has joined a CocoaSyncer deployment, and accepts the configurations that it sends.
+    /// The member has joined a deployment of CocoaSyncer, an earlier DNS failover tool. It accepts the configurations
+    /// that the deployment sends.
     Follower,
-    /// This member is the Raft leader of a group with several members, and acts as a CocoaSyncer leader. As in
-    /// CocoaSyncer, a leader refuses configurations that are pushed to it.
+    /// This member is the Raft leader of a group with several members. It acts like a leader in CocoaSyncer (an earlier
+    /// DNS failover tool), so it refuses configurations that are pushed to it.
     Leader,
 }
 
@@ -23,8 +26,9 @@ impl DeploymentRole {
         let (member, data) = (steering.member(), snapshot.data());
         let mut sites = snapshot.all_sites();
         let own = sites.find(|site| site.member == Some(member.id()));
-        // A member that is listed as a CocoaSyncer node stays a CocoaSyncer follower even if it is the Raft leader.
-        // Otherwise, winning a Raft election would make it refuse the configurations that CocoaSyncer pushes.
+        // In CocoaSyncer (an earlier DNS failover tool), only followers accept pushed configurations. So a member that
+        // is listed as one of its nodes stays a follower there, even as Raft leader. Otherwise, winning a Raft election
+        // would make it refuse those configurations.
         let is_node = own.is_some_and(|site| data.node(&site.code).is_some());
         let leads_others = member.leadership().borrow().is_self && snapshot.members.len() > 1;
         if leads_others && !is_node {
@@ -37,7 +41,8 @@ impl DeploymentRole {
     }
 }
 
-/// This member's role in a CocoaSyncer deployment, read from its local state.
+/// This member's role among the nodes of CocoaSyncer, an earlier DNS failover tool whose API Portolan also serves. Read
+/// from the member's local state.
 pub async fn role(steering: &Steering) -> Result<DeploymentRole, SteeringError> {
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     Ok(DeploymentRole::of(steering, &snapshot))

@@ -1,4 +1,4 @@
-//! Renders Portolan's documents in the format of CocoaSyncer's API. Pure.
+//! Renders Portolan's stored configuration in the API format of CocoaSyncer, an earlier DNS failover tool. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +12,17 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
 use crate::wire::{CloudPlatform, ClusterInfo, Hidden, ManagedService, NodeInfo, Timestamp};
 
-/// CocoaSyncer's names for the roles of a node.
+/// The names of a node's roles in the API of CocoaSyncer, an earlier DNS failover tool.
 const LEADER: &str = "leader";
 const FOLLOWER: &str = "follower";
-/// CocoaSyncer's status codes for a node that is alive, and for a node that does not answer.
+/// The status codes for a node that is alive, and for one that does not answer, in the API of CocoaSyncer (an earlier
+/// DNS failover tool).
 const ALIVE: i64 = 200;
 const LOST: i64 = 504;
 const MINUTE_MS: u64 = 60_000;
 
-/// The data from which this member builds its answer to a CocoaSyncer node.
+/// The data for this member's answer to a node of CocoaSyncer, an earlier DNS failover tool whose API Portolan also
+/// serves.
 pub(crate) struct MemberFacts<'a> {
     pub(crate) me: MemberId,
     pub(crate) leader: Option<MemberId>,
@@ -52,8 +54,8 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
             |site| address(site, data.node(&site.code), snapshot),
         ),
         work_mode: if facts.is_leader { LEADER } else { FOLLOWER }.to_owned(),
-        // Mask this member's CocoaSyncer secret in the response. The client does not need it, because it had to send
-        // the secret to get this response.
+        // Mask the shared secret of the CocoaSyncer API (an earlier DNS failover tool) in the response. The client
+        // already has it, because it had to send it with the request.
         cocoa_secret: Hidden::masked(),
         // Always report `reverse_proxy` as false, because the daemon cannot tell whether it is behind a reverse proxy.
         reverse_proxy: false,
@@ -78,15 +80,16 @@ pub(crate) fn title(site: &Site) -> &str {
     }
 }
 
-/// The lines of a site, without those that CocoaSyncer does not know.
+/// The ISP lines of a site, leaving out those that CocoaSyncer (an earlier DNS failover tool) does not know.
 pub(crate) fn isps(site: &Site) -> Isps {
     let lines = site.lines.iter().map(|own| &own.line);
     let lines: Vec<_> = lines.filter(|line| is_known(line)).cloned().collect();
     Isps { none: lines.is_empty() && site.fallback.is_none(), lines }
 }
 
-/// The network type (IPv4, IPv6 or both) to show for a site: the one that CocoaSyncer sent, or the site's actual
-/// families if it has addresses outside that type.
+/// The network type (IPv4, IPv6 or both) to show for a site in the API of CocoaSyncer, an earlier DNS failover tool. It
+/// is the type that CocoaSyncer sent, unless the site has addresses outside that type. Then the site's actual addresses
+/// decide.
 pub(crate) fn network_type(site: &Site, data: Option<&NodeData>) -> NetworkType {
     let families: BTreeSet<_> = site.addresses.keys().copied().collect();
     let pushed = data.map(|data| data.network_type).unwrap_or_default();
@@ -121,8 +124,8 @@ fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
     }
 }
 
-/// The role of a CocoaSyncer node. A node that is not a member of this Raft group keeps the role that CocoaSyncer sent
-/// for it.
+/// The role that the CocoaSyncer API shows for a node. CocoaSyncer is an earlier DNS failover tool whose API Portolan
+/// also serves. A node outside this Raft group keeps the role that CocoaSyncer sent for it.
 fn work_mode<'a>(site: &Site, data: Option<&'a NodeData>, leader: Option<MemberId>) -> &'a str {
     match (site.member, data) {
         (Some(member), _) if Some(member) == leader => LEADER,
@@ -150,7 +153,8 @@ fn service(service: &Service, snapshot: &DeploymentSnapshot) -> ManagedService {
     }
 }
 
-/// The name of a service's record relative to its zone, as CocoaSyncer writes it.
+/// The name of a service's record relative to its zone, in the form that CocoaSyncer (an earlier DNS failover tool)
+/// uses.
 fn relative(service: &Service) -> String {
     let Ok(domain) = service.domain() else {
         return service.record.clone();

@@ -1,4 +1,5 @@
-//! The current state of everything that a configuration from CocoaSyncer can change.
+//! A snapshot of the providers, sites, services and other state that a configuration from CocoaSyncer (an earlier DNS
+//! failover tool) can change.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use portolan_steering::{Binding, Steering, SteeringError};
 use crate::contract_data::{self, ContractData, key};
 use crate::vocabulary::{ALI, ALI_PLUGIN};
 
-/// The stored providers, sites and services that a configuration sent by CocoaSyncer can change.
+/// The stored providers, sites and services that a pushed configuration can change. Such a configuration comes from
+/// CocoaSyncer, an earlier DNS failover tool.
 pub(crate) struct DeploymentSnapshot {
     /// The sites, by their codes in lower case.
     pub(crate) sites: BTreeMap<String, Stored<Site>>,
@@ -47,8 +49,8 @@ impl DeploymentSnapshot {
         serving.map(|(name, _)| name)
     }
 
-    /// The name of a DNS account in CocoaSyncer's API, which calls it a platform: `Ali` for Alibaba Cloud DNS, and
-    /// otherwise the account's own name.
+    /// The name of a DNS account in the API of CocoaSyncer, an earlier DNS failover tool. That API calls an account a
+    /// platform. The name is `Ali` for Alibaba Cloud DNS, and otherwise the account's own name.
     pub(crate) fn platform(&self, name: &BindingName) -> String {
         let plugin = self.bindings.get(name).map(|it| it.document.plugin.as_str());
         if plugin == Some(ALI_PLUGIN) || name.as_str().eq_ignore_ascii_case(ALI) {
@@ -57,8 +59,8 @@ impl DeploymentSnapshot {
         name.to_string()
     }
 
-    /// The provider binding for a CocoaSyncer platform: the binding with that name, or else the only binding that is
-    /// shown as that platform.
+    /// Finds the DNS account (binding) for a platform name from CocoaSyncer, an earlier DNS failover tool. A binding
+    /// with exactly that name wins. Otherwise exactly one binding must be shown under that platform name.
     pub(crate) fn binding_of(&self, platform: &str) -> Option<&BindingName> {
         let mut names = self.bindings.keys();
         let named = names.find(|name| name.as_str().eq_ignore_ascii_case(platform));
@@ -71,7 +73,7 @@ impl DeploymentSnapshot {
         }
     }
 
-    /// Reads the current state.
+    /// Reads the sites, services and related data.
     pub(crate) async fn load(
         steering: &Steering,
         consistency: Consistency,

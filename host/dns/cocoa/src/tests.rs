@@ -36,8 +36,8 @@ fn node(code: &str, isps: Value, network: &str) -> Value {
     })
 }
 
-/// The `cocoaBasic` JSON object as a CocoaSyncer leader sends it: the given nodes, services and DNS accounts, with all
-/// other fields empty or zero.
+/// Builds the `cocoaBasic` JSON object as it is pushed by CocoaSyncer, an earlier DNS failover tool. It has the given
+/// nodes, services and DNS accounts. All other fields are empty or zero.
 fn pushed(nodes: Value, services: Value, platforms: Value) -> Value {
     json!({
         "apiPort": 0, "nodeName": "", "nodeCode": "", "nodeAddress": "", "workMode": "",

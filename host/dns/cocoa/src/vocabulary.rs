@@ -1,4 +1,4 @@
-//! CocoaSyncer's names for platforms, lines and network types.
+//! The names that CocoaSyncer (an earlier DNS failover tool) uses for platforms, ISP lines and network types.
 
 use std::collections::BTreeSet;
 
@@ -6,17 +6,17 @@ use portolan_dns::{Family, LineCode};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
-/// The only DNS platform that CocoaSyncer supports: Alibaba Cloud.
+/// Alibaba Cloud DNS as named by CocoaSyncer, an earlier DNS failover tool that supports no other provider.
 pub(crate) const ALI: &str = "Ali";
 /// The plugin for Alibaba Cloud DNS.
 pub(crate) const ALI_PLUGIN: &str = "alidns";
 /// The API host to which the plugin `alidns` sends its requests.
 pub(crate) const ALI_HOST: &str = "alidns.aliyuncs.com";
-/// The default TTL at Alibaba Cloud DNS, and the shortest that its free edition accepts. CocoaSyncer's API has no field
-/// for a TTL.
+/// The default TTL at Alibaba Cloud DNS, and the shortest that its free edition accepts. It is used for the API of
+/// CocoaSyncer (an earlier DNS failover tool), which has no TTL field.
 pub(crate) const ALI_TTL: u32 = 600;
 
-/// The lines that CocoaSyncer knows. Portolan uses the same codes.
+/// The ISP lines that CocoaSyncer (an earlier DNS failover tool) knows. Portolan uses the same codes.
 const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 /// CocoaSyncer's word for "this node serves no line".
 pub(crate) const NONE: &str = "None";
@@ -24,15 +24,16 @@ pub(crate) const NONE: &str = "None";
 /// The ISP lines that a CocoaSyncer node serves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Isps {
-    /// The CocoaSyncer node's ISP lines, in the order in which CocoaSyncer sent them.
+    /// The ISP lines of a node of CocoaSyncer (an earlier DNS failover tool), in the order in which it sent them.
     pub(crate) lines: Vec<LineCode>,
-    /// Whether the CocoaSyncer node is marked as serving no ISP line and never taking one over. If this is false and
-    /// the node has no lines, its lines were never set.
+    /// Whether a node of CocoaSyncer (an earlier DNS failover tool) is marked to serve no ISP line and never take one
+    /// over. If this is false and `lines` is empty, the node's lines were never set.
     pub(crate) none: bool,
 }
 
 impl Isps {
-    /// Parses a node's `ISPs`. Invalid entries are left out, and returned with their index and an error message.
+    /// Parses the field `ISPs` of a node of CocoaSyncer (an earlier DNS failover tool). Invalid entries are left out,
+    /// and returned with their index and an error message.
     pub(crate) fn parse(codes: &[String]) -> (Self, Vec<(usize, Message)>) {
         let (mut isps, mut wrong) = (Self::default(), vec![]);
         for (index, code) in codes.iter().enumerate().filter(|(_, code)| *code != NONE) {
@@ -64,7 +65,7 @@ impl Isps {
     }
 }
 
-/// Whether CocoaSyncer knows a line.
+/// Whether CocoaSyncer, an earlier failover tool, has this ISP line.
 pub(crate) fn is_known(line: &LineCode) -> bool {
     LINES.contains(&line.as_str())
 }

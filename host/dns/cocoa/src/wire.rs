@@ -13,18 +13,19 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// Stands for a secret in answers. In a request it means "keep the stored secret".
 const MASK: &str = "***";
 
-/// The request body of both CocoaSyncer calls. A bare node object with its `cocoaSecret` is accepted too.
+/// The request body of the two API calls of CocoaSyncer, an earlier DNS failover tool. A bare node object with its
+/// `cocoaSecret` is accepted too.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeCall {
-    /// The secret of the node that is called.
+    /// The shared secret of the receiving node, in the API of CocoaSyncer (an earlier DNS failover tool).
     pub cocoa_secret: Hidden,
-    /// The configuration that the calling CocoaSyncer node pushes: its nodes, services and DNS accounts. CocoaSyncer's
-    /// protocol names this field `cocoaBasic`.
+    /// The configuration that the caller pushes: its nodes, services and DNS accounts. The caller is a node of
+    /// CocoaSyncer, an earlier DNS failover tool, whose protocol names this field `cocoaBasic`.
     pub cocoa_basic: ClusterInfo,
 }
 
-/// The response body of both CocoaSyncer calls.
+/// The response body of the two API calls copied from CocoaSyncer, a DNS failover tool.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeAnswer {
@@ -41,12 +42,13 @@ pub struct NodeAnswer {
 impl NodeAnswer {
     /// The call has succeeded.
     pub const DONE: u16 = 200;
-    /// The node has not joined a deployment, and waits for a leader to send its configuration.
+    /// Status code in the API of CocoaSyncer, an earlier DNS failover tool. The node has not joined a deployment, and
+    /// waits for a leader to send its configuration.
     pub const WAITING: u16 = 201;
     /// The request does not contain the node's secret.
     pub const WRONG_SECRET: u16 = 401;
-    /// The result code for a configuration that was pushed to a leader. In CocoaSyncer, only followers accept pushed
-    /// configurations.
+    /// The result code for a configuration that was pushed to a leader. In CocoaSyncer (an earlier DNS failover tool),
+    /// only followers accept pushed configurations.
     pub const LEADER: u16 = 405;
 
     /// An answer with a result code, and the status text that CocoaSyncer sends for that code.
@@ -88,9 +90,10 @@ pub struct ClusterInfo {
     pub cocoa_managed_service: Option<Vec<ManagedService>>,
     /// The accounts at DNS providers.
     pub cloud_platform_info: Option<Vec<CloudPlatform>>,
-    /// After how many minutes of silence a node counts as lost.
+    /// After how many minutes without contact CocoaSyncer (an earlier DNS failover tool) counts a node as lost.
     pub timeout: i64,
-    /// The kind of database in which the CocoaSyncer node stores its own state.
+    /// A field of the API of CocoaSyncer, an earlier DNS failover tool: the kind of database in which a node stores its
+    /// own state.
     #[serde(rename = "DataBaseType")]
     pub data_base_type: String,
     /// How to connect to the database. This is a secret, because it can contain a password.
@@ -100,14 +103,14 @@ pub struct ClusterInfo {
     pub created_at: Timestamp,
     /// When the data last changed.
     pub updated_at: Timestamp,
-    /// Whether the CocoaSyncer node has been set up.
+    /// Whether the node has been set up, as reported in the API of CocoaSyncer (an earlier DNS failover tool).
     pub config_imported: bool,
 }
 
 impl ClusterInfo {
-    /// Copies the secret that the caller sent into the response, unmasked, as the secret of the responding node.
-    /// CocoaSyncer's command line needs this when it adds a node: it stores the secret from the response for later
-    /// pushes.
+    /// Puts the caller's own secret into the response, unmasked, as the secret of the responding node. CocoaSyncer, an
+    /// earlier DNS failover tool, needs this when its command line adds a node. It saves the returned secret for later
+    /// configuration pushes.
     pub fn echo_secret(&mut self, secret: &Hidden) {
         let secret = Hidden { is_echoed: true, ..secret.clone() };
         let own = &self.node_code;
@@ -119,7 +122,8 @@ impl ClusterInfo {
     }
 }
 
-/// A CocoaSyncer node: a place that serves DNS lines. It corresponds to a site.
+/// A node of CocoaSyncer (an earlier DNS failover tool): a place that serves DNS lines. It corresponds to a Portolan
+/// site.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeInfo {
@@ -131,7 +135,7 @@ pub struct NodeInfo {
     pub node_address: String,
     /// The node's role: `leader` or `follower`.
     pub work_mode: String,
-    /// The secret that other nodes must send to this node.
+    /// The secret that other nodes of CocoaSyncer (an earlier DNS failover tool) must send to this node.
     pub cocoa_secret: Hidden,
     /// The node's ISP lines: any of `default`, `CT`, `CU`, `CMCC`, `CNEdu` and `OverSea`, or the single entry `None`
     /// for no line.
@@ -141,7 +145,8 @@ pub struct NodeInfo {
     pub network_type: String,
     /// The node's health: 200 if it is alive, 504 if it does not answer, 0 if it was never checked.
     pub status_code: i64,
-    /// When the node last reported.
+    /// When the node last reported that it is alive. This field belongs to the API of CocoaSyncer, an earlier DNS
+    /// failover tool.
     pub watch_dog: Timestamp,
     /// The services that run at the node.
     pub cocoa_managed_service: Option<Vec<ManagedService>>,
@@ -157,7 +162,8 @@ pub struct ManagedService {
     pub domain: String,
     /// The name of the records within the zone.
     pub record: String,
-    /// The DNS vendor whose account serves the zone, by CocoaSyncer's name for it.
+    /// The DNS vendor that serves the zone. It is named as in CocoaSyncer, an earlier DNS failover tool whose API
+    /// Portolan also serves.
     pub platform_provider: String,
 }
 

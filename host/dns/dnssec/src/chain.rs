@@ -30,8 +30,9 @@ impl<'a> Anchors<'a> {
         Vec::from_iter(tags).join(", ")
     }
 
-    /// Whether a DNSKEY response has a key that matches one of the DS records, and a signature by that key whose
-    /// validity period includes `now` (seconds since 1970). The signature is not verified cryptographically.
+    /// Whether the zone's DS records lead to a key in this DNSKEY response. The response must also have a signature by
+    /// that key. The signature's validity period must include `now` (seconds since 1970). The signature is not verified
+    /// cryptographically.
     pub fn lead_to(&self, response: &Message, now: u32) -> bool {
         let [keys, signatures] =
             [RecordType::DNSKEY, RecordType::RRSIG].map(|it| datas(self.zone, response, it));

@@ -118,7 +118,7 @@ impl ZoneKey {
     }
 }
 
-/// The encryption context that binds a sealed private key to its zone and its public key.
+/// The associated data for encrypting a DNSSEC private key. It ties the ciphertext to its zone and its public key.
 fn context(zone: impl Display, public: &str) -> String {
     format!("steering/dnssec/{zone}/{public}")
 }

@@ -17,8 +17,8 @@ const LONGEST_LABEL: usize = 63;
 /// The range of names that an NSEC record covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
-    /// The name for which the NSEC record is made is an ordinary name, not a delegation. The record's next name is its
-    /// immediate successor in DNS order, so the record denies the existence of no other name.
+    /// The NSEC record is for an ordinary name, not a delegation. Its "next name" field is the name's immediate
+    /// successor in DNS order. So it denies the existence of no other name.
     Name,
     /// The name is a delegation. The names below it belong to another zone, so the NSEC record's next name skips all of
     /// them (RFC 9824 §3.4).

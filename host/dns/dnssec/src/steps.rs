@@ -13,11 +13,11 @@ use crate::phase::SigningPhase::{self, *};
 use crate::signer::VALIDITY;
 use crate::zone_keys::ZoneKeys;
 
-/// What the Raft leader has found out about a signed zone, its parent and the members since it read the zone's DNSSEC
-/// keys.
+/// What the Raft leader has observed about a DNSSEC-signed zone since reading its keys. It covers the zone, its parent
+/// zone, and the members that serve it.
 #[derive(Debug, Clone)]
 pub struct ZoneObservation {
-    /// The time, taken after the other observations were made. Milliseconds since 1970.
+    /// The current time in milliseconds since 1970, read after the other fields of this struct were collected.
     pub now_ms: u64,
     /// The parent's DS records, or why the parent cannot be queried.
     pub parent: Result<ParentDs, Message>,
@@ -84,11 +84,12 @@ impl ZoneKeys {
         }
     }
 
-    /// Records an operator's confirmation that the parent has the DS records that the phase waits for. This is for a
-    /// parent that cannot be queried.
+    /// Records an operator's confirmation that the parent zone has the DS records that the current DNSSEC phase waits
+    /// for. This is for a parent zone that cannot be queried.
     ///
     /// # Errors
-    /// [`DnssecError::Conflict`] if the phase does not wait for the parent, or the parent can be queried.
+    /// [`DnssecError::Conflict`] if the current DNSSEC phase does not wait for the parent zone, or if that zone can be
+    /// queried.
     pub fn confirm(&mut self, zone: &ZoneName) -> Result<(), DnssecError> {
         let objection = match (self.phase.waits_for_parent(), &self.parent_error) {
             (false, _) => message!("dnssec-not-wait-parent", "does not wait for its parent"),
@@ -105,14 +106,14 @@ impl ZoneKeys {
         Err(DnssecError::Conflict(message!("{zone} {objection}: {next}")))
     }
 
-    /// Whether the next change of the zone's DNSSEC phase may start a wait for resolver caches to expire, and so needs
-    /// the zone's longest TTL.
+    /// Whether the zone's longest TTL is needed for the next DNSSEC step. It is needed if that step may start a wait
+    /// for resolver caches to expire.
     pub fn needs_ttl(&self) -> bool {
         self.phase.waits_for_caches() && self.until_ms.is_none()
     }
 
-    /// The zone's DNSSEC keys and phase after applying what the leader has observed about the parent zone and the
-    /// members; `None` once the zone is to be served unsigned.
+    /// Advances the zone's DNSSEC keys and phase by one step. `seen` is what the leader has observed about the parent
+    /// zone and the members. Returns `None` once the zone is to be served unsigned.
     pub fn step(mut self, zone: &ZoneName, seen: ZoneObservation) -> Option<Self> {
         self.faults = seen.faults;
         let agrees = self.note_parent(zone, seen.parent);
@@ -164,8 +165,8 @@ impl ZoneKeys {
         Some(agrees)
     }
 
-    /// Starts the wait for resolver caches to expire, unless a member has not confirmed the current keys. A member that
-    /// is cut off may still send the previous phase's answers, so the wait must not begin without it.
+    /// Starts the wait for resolver caches to expire, but only once every member has confirmed the current DNSSEC keys.
+    /// A member that is cut off may still send answers from the previous signing phase.
     fn begin_wait(&mut self, now_ms: u64, longest_ttl: u32, silent: Vec<u64>) {
         let ttl = match self.phase {
             // Cap the TTL at the signatures' validity, because no resolver caches a signed record after its signature

@@ -49,8 +49,9 @@ fn served(keys: Option<&ZoneKeys>) -> Vec<String> {
     all.map(|key| key.ds_text(&zone())).collect()
 }
 
-/// An operator gives random commands. A registrar applies the CDS late, and its second server later still. One member
-/// is cut off now and then, and keeps serving its old keys.
+/// Simulates an operator who gives random DNSSEC key commands. The registrar copies the zone's CDS records to the
+/// parent zone late, and to its second name server later still. One member is sometimes cut off, and keeps serving its
+/// old keys.
 #[test]
 fn whatever_a_resolver_has_cached_validates() {
     let mut passed = BTreeSet::new();

@@ -152,7 +152,8 @@ impl ZoneKeys {
         self.parent_error.as_ref().filter(|_| is_needed)
     }
 
-    /// The problems that keep resolvers from validating the zone, or the leader from advancing the phase.
+    /// The zone's DNSSEC problems. Each one either keeps resolvers from validating the zone, or keeps the leader from
+    /// starting the next phase of a key change.
     pub fn troubles(&self, zone: &ZoneName) -> Vec<Trouble> {
         let is_ours = |ds: &String| self.all().any(|key| key.matches(zone, ds));
         let mut sets = self.parent.iter().flat_map(|parent| &parent.sets);

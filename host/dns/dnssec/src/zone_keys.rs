@@ -36,7 +36,7 @@ pub struct ZoneKeys {
     /// answer with the records of the current phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) until_ms: Option<u64>,
-    /// The servers to ask for the DS instead of the parent's in the public DNS.
+    /// The name servers to ask for the zone's DS records. They replace the parent zone's servers in the public DNS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parent_servers: Vec<String>,
     /// The parent's DS records at the last successful query.
@@ -48,11 +48,12 @@ pub struct ZoneKeys {
     /// The longest TTL that a DS of the zone has had, in seconds. It is stored because it cannot be queried once the
     /// parent has removed the DS.
     pub(crate) ds_ttl: u32,
-    /// Whether an operator has confirmed the DS records of a parent that cannot be queried.
+    /// Whether an operator has confirmed the DS records in the parent zone. This is needed when Portolan cannot query
+    /// the parent zone itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_confirmed: bool,
-    /// The members that have not confirmed the zone's current DNSSEC keys. Until they do, the timer that lets old
-    /// answers expire from resolver caches does not start.
+    /// The members that have not confirmed the zone's current DNSSEC keys. The wait for old answers to expire from
+    /// resolver caches starts only after all have confirmed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) awaited: Vec<u64>,
     /// The problems that keep members from serving the zone signed.
@@ -97,7 +98,8 @@ impl ZoneKeys {
         self.phase.is_ending()
     }
 
-    /// When the phase's wait for resolver caches to expire ends, if the wait has begun. Milliseconds since 1970.
+    /// Each phase of a DNSSEC key change waits for resolver caches to expire. Returns when the current wait ends, in
+    /// milliseconds since 1970, or `None` if it has not begun.
     pub fn until_ms(&self) -> Option<u64> {
         self.until_ms
     }

@@ -86,8 +86,8 @@ struct Inner {
     networks: PrivateNetworks,
 }
 
-/// The settings with which one detection method queries the web pages or name servers that tell a client its own
-/// address.
+/// The settings for one method of detecting a site's public IP address. The method queries web pages or name servers
+/// that tell a client its own address.
 struct Asking<'a> {
     detector: &'a Inner,
     family: Family,

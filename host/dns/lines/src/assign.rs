@@ -10,9 +10,9 @@
 //!    fallback.
 //! 3. The lower priority number wins, then the site code.
 //!
-//! If a service sets `fastest`, an ISP line goes to a healthy site other than the best-ranked one if probes from inside
-//! that line reach that site faster. If the service has a `policy` plugin, the line goes to the healthy sites that the
-//! plugin has proposed.
+//! With `fastest` in a service, an ISP line can go to a healthy site that is not the best-ranked one. This happens if
+//! probes from inside the line reach that site faster. With a `policy` plugin, the line goes to the healthy sites that
+//! the plugin has proposed.
 //!
 //! Two rules override the ranking of sites by health and priority. First, a service that follows a cluster uses the
 //! site of the cluster's masters. Second, the lines of an evacuated site go to the site that was named to take over. An
@@ -24,9 +24,9 @@
 //! * An owner whose health is unknown keeps its lines: missing information moves nothing.
 //! * If no site can serve a line, it stays as it is: a record that points to a dead site is better than none.
 //!
-//! A newly added ISP line is not assigned to any site while the site configured for it has no known address. Nothing
-//! shows that this site is down, and the zone's existing record may already point to it. A new line also stays
-//! unassigned until the site that would get it has its first health check result.
+//! A new ISP line stays unassigned while its configured site has no known address. Nothing shows that this site is
+//! down, and the zone's existing record may already point to it. A new line also waits for the first health check
+//! result of the site that would get it.
 
 mod choice;
 mod offer;
@@ -122,9 +122,10 @@ pub fn offers(
     lines.filter_map(offer).collect()
 }
 
-/// The address families (IPv4, IPv6) for which a service publishes records: the configured families in which one of its
-/// sites has an address, or all configured families if there is no such site. Sites given by host name count only if no
-/// other site has addresses. Otherwise a standby CDN with IPv6 would get all IPv6 clients of an IPv4-only service.
+/// The address families (IPv4, IPv6) for which a service publishes records. These are the configured families in which
+/// one of its sites has an address. If no site has one, all configured families are used. Sites given by host name
+/// count only if no other site has addresses. Otherwise a standby CDN with IPv6 would get all IPv6 clients of an
+/// IPv4-only service.
 pub(crate) fn service_families(
     service: &Service,
     sites: &[Site],

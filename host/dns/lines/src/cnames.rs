@@ -24,8 +24,8 @@ pub struct CnameTarget {
     pub resolves: bool,
 }
 
-/// Replaces address records with CNAMEs where possible, in the result of [`crate::fit`] for these services. Returns
-/// warnings, such as why a line keeps its addresses.
+/// Replaces address records with CNAMEs where possible. It edits the record sets that [`crate::fit`] has produced for
+/// these services. Returns warnings, such as why an ISP line keeps its address records.
 pub fn use_cnames(
     composed: &mut Composed,
     services: &[Served],
@@ -56,8 +56,8 @@ pub fn use_cnames(
     choice.warnings
 }
 
-/// If the desired addresses for an ISP line are unknown, its existing A and AAAA records are kept. This function
-/// extends that rule to a CNAME that Portolan wrote on the line instead of address records.
+/// Keeps Portolan's existing CNAME on an ISP line while the line's desired addresses are unknown. Existing A and AAAA
+/// records are already kept in that case.
 fn keep_cnames(composed: &mut Composed, zone: &ZoneContext<'_>) {
     let is_replaced = |cname: &RecordKey| {
         let mut desired = composed.desired.iter();
@@ -98,8 +98,8 @@ impl CnameChoice<'_> {
         let owners = &served.owners.lines;
         let lines: BTreeSet<&LineCode> = owners.keys().chain(self.zone.views).collect();
         for line in lines {
-            // If the provider serves a line as a DNS view (a separate copy of the zone) and no site serves that line,
-            // use the sites of its nearest parent line.
+            // A provider may serve an ISP line as a DNS view, which is a separate copy of the zone. If no site serves
+            // such a line, use the sites of its nearest parent line.
             let families = line.lineage().find_map(|line| owners.get(&line));
             let sites = families.into_iter().flat_map(BTreeMap::values);
             let sites: BTreeSet<&SiteCode> = sites.flat_map(|owner| &owner.sites).collect();
@@ -107,8 +107,8 @@ impl CnameChoice<'_> {
         }
     }
 
-    /// Replaces one ISP line's address records with a CNAME if its site is given by a host name and nothing prevents
-    /// it. `sites` are the sites that serve the line, in all address families.
+    /// Replaces one ISP line's address records with a CNAME, if the serving site has a host name instead of addresses.
+    /// `obstacle` can prevent that. `sites` are the sites that serve the line, in all address families.
     fn add_line(
         &mut self,
         served: &Served,

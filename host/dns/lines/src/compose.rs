@@ -161,9 +161,9 @@ impl Composition<'_> {
         Ok(values)
     }
 
-    /// Whether a site is left out of the record because a policy gave it less than half of the largest weight, and the
-    /// provider has no weights. Such a provider treats all sites alike, which would send the site far more traffic than
-    /// the policy intended.
+    /// Whether a site's weight is too low to include it in the DNS record. This applies only at providers without
+    /// weights, which treat all sites alike. A site is left out if its policy gave it less than half of the largest
+    /// weight. Otherwise it would get far more traffic than intended.
     fn is_too_light(&self, owner: &Owner, code: &SiteCode) -> bool {
         let weights = owner.policy_weights().filter(|_| !self.caps.features.weights);
         weights.is_some_and(|all| {

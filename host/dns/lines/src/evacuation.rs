@@ -14,20 +14,20 @@ use crate::site::{Intent, Site};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuatedSite {
     pub site: SiteCode,
-    /// The site named to take over the evacuated site's lines, where it can serve them.
+    /// The site chosen to take over the ISP lines of the evacuated site. It takes only the lines that it can serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether the evacuated site is back in service. A return sets this flag instead of deleting the document, because
-    /// the document's store revision goes into the version number of the configuration for failover without a quorum.
-    /// Deleting the document could make that version number decrease.
+    /// Whether the evacuated site is back in service. A return sets this flag instead of deleting the document. The
+    /// reason is survivor mode (DNS failover without a quorum): its configuration's version number depends on this
+    /// document's store revision. Deleting the document could make that number decrease.
     pub has_returned: bool,
 }
 
 impl Document for EvacuatedSite {}
 
 impl EvacuatedSite {
-    /// The operator's setting (automatic, draining or forced) that is in effect for a site: the evacuated site counts
-    /// as draining, unless it is forced down.
+    /// The state in effect for `site` during this evacuation: automatic, draining or forced. Normally that is the
+    /// operator's setting. The evacuated site counts as draining, unless the operator has forced it down.
     pub fn intent(&self, site: &Site) -> Intent {
         match self.site == site.code && site.intent != Intent::ForcedDown {
             true => Intent::Draining,
@@ -35,8 +35,8 @@ impl EvacuatedSite {
         }
     }
 
-    /// Removes the evacuated site from the order in which sites are preferred for an ISP line. If it came first, the
-    /// site named to take over comes first instead.
+    /// Removes the evacuated site from `order`, an ISP line's list of sites by preference. If it was first, the site
+    /// that was named to take over (`to`) moves to the front.
     pub fn reorder(&self, order: &mut Vec<&Site>) {
         if order.first().is_some_and(|first| first.code == self.site) {
             order.sort_by_key(|site| Some(&site.code) != self.to.as_ref());

@@ -89,8 +89,8 @@ impl Fitting<'_> {
         let lines = served.owners.lines.keys().chain(self.zone.views);
         let lines: Vec<&LineCode> = lines.chain(service.lines.iter().flatten()).collect();
         let keys = |family| lines.iter().map(move |line| record_key(name, family, line));
-        // Collect the address families (IPv4, IPv6) that the service uses. A family counts if a site is assigned to
-        // serve it, even if no record can be written for that site, or if it has a desired record set.
+        // Collect the address families (IPv4, IPv6) that the service uses. A family counts if it has a desired record
+        // set. It also counts if a site is assigned to serve it, even if no record can be written for that site.
         let is_owned = |family| served.owners.lines.values().any(|it| it.contains_key(&family));
         let in_use = families()
             .filter(|it| is_owned(*it) || keys(*it).any(|key| self.desired.contains_key(&key)));
@@ -104,8 +104,8 @@ impl Fitting<'_> {
             let key = default(family);
             self.is_desired(&key) || self.standing(&key).any(|set| set.data.serves())
         };
-        // With `update_only`, a missing AAAA record is no error if IPv4 is answered: the operator has chosen to let
-        // clients use IPv4.
+        // A service with `update_only` changes only existing records. Its AAAA record may be missing if IPv4 queries
+        // get an answer. The operator has then chosen to let clients use IPv4.
         let is_optional =
             |family| service.update_only && family == Family::Ipv6 && is_answered(Family::Ipv4);
         let unanswered = in_use.iter().find(|it| !is_answered(**it) && !is_optional(**it));
@@ -247,8 +247,8 @@ impl Fitting<'_> {
         self.refuse(key.clone(), reason);
     }
 
-    /// Reports that a service has no record on the fallback ISP line `default` because of its configuration: for
-    /// example, `lines` omits `default`, or `update_only` is set and the record is missing or paused. A lack of usable
+    /// Reports that a service's configuration leaves it without a record on the fallback ISP line `default`. For
+    /// example, `lines` omits `default`. Or `update_only` is set, and the record is missing or paused. A lack of usable
     /// sites is reported by [`crate::why_unserved`] instead.
     fn lacks_default(&mut self, service: &Service, key: RecordKey) {
         let lines = service.lines.as_ref();

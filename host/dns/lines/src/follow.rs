@@ -51,8 +51,8 @@ pub(crate) fn check_name(at: &str, name: &str) -> Result<(), InvalidField> {
     Err(InvalidField::new(at, sentence))
 }
 
-/// A message that says which ISP lines of a service are not served at the site that hosts the masters of the database
-/// cluster that the service follows. `None` if all lines are served there.
+/// A service can follow a database cluster: its clients then go to the site with the cluster's masters. Returns a
+/// message naming the service's ISP lines that are served elsewhere, or `None` if there are none.
 pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
     let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
         return Some(match cluster.contains('/') {
@@ -82,7 +82,7 @@ pub struct MasterSites {
     /// Since when the sites in `sites` have hosted the largest number of the cluster's master nodes. Milliseconds since
     /// 1970.
     pub since_ms: u64,
-    /// The sites that once hosted the largest number of the cluster's master nodes, but do not at present.
+    /// The sites that used to host the most master nodes of this cluster, but no longer do.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }
@@ -90,8 +90,8 @@ pub struct MasterSites {
 impl Document for MasterSites {}
 
 impl MasterSites {
-    /// The updated value to store when most of a cluster's masters are now at `sites`. `None` if `before` already has
-    /// these sites.
+    /// Builds the record that says that most of a cluster's masters are now at `sites`. Returns `None` if the previous
+    /// record, `before`, already has these sites.
     pub fn moved(before: Option<&Self>, sites: &BTreeSet<String>, now_ms: u64) -> Option<Self> {
         let sites = BTreeSet::from_iter(sites.iter().map(|it| it.to_ascii_lowercase()));
         before.is_none_or(|it| it.sites != sites).then(|| Self {
@@ -101,13 +101,13 @@ impl MasterSites {
         })
     }
 
-    /// Whether a site is among those with the most masters.
+    /// Whether this site hosts the most masters of the database cluster, alone or tied with other sites.
     pub fn has(&self, code: &SiteCode) -> bool {
         self.sites.iter().any(|it| it.eq_ignore_ascii_case(code.as_str()))
     }
 
-    /// Whether every site in `owner`, which serves an ISP line, is among the sites that host the most masters of the
-    /// cluster.
+    /// Whether an ISP line is served only from the sites that host the most masters of the cluster. `owner` holds the
+    /// sites that serve the line.
     pub fn serve(&self, owner: &Owner) -> bool {
         owner.sites.iter().all(|code| self.has(code))
     }

@@ -101,9 +101,9 @@ pub fn names_no_host(check: &Check) -> bool {
 }
 
 impl Service {
-    /// Fills in the host name of the service's HTTP or TLS health check with the service's domain, before the service
-    /// is stored. Does nothing if the check names a different host, or if the previously stored version (`before`) had
-    /// a check without a host name.
+    /// Sets the host name of the service's HTTP or TLS health check to the service's domain. This happens before the
+    /// service is stored. It is skipped if the check names a different host. It is also skipped if the stored version
+    /// (`before`) has a check without a host name.
     #[must_use]
     pub fn with_named_check(mut self, before: Option<&Self>) -> Self {
         let (Ok(name), Some(check)) = (self.domain(), &mut self.check) else {
@@ -117,7 +117,8 @@ impl Service {
             CheckKind::Tls { tls, .. } => &mut tls.server_name,
             _ => return self,
         };
-        // If the service's domain changes, drop a check host that was the old domain, so that it is set to the new one.
+        // The health check's host name may have defaulted to the service's domain. If that domain changes, clear the
+        // old host name, so that the new domain is filled in.
         let former = before.and_then(|it| it.domain().ok());
         named.take_if(|it| former.is_some_and(|former| former != name && *it == host_for(&former)));
         if names_no_host(check) {

@@ -1,4 +1,5 @@
-//! Reduces record sets for a provider that lacks lines or weights, in a zone with several providers. Pure.
+//! Simplifies record sets for a DNS provider that does not support ISP lines or weights. Used in zones with several
+//! providers. Does no I/O.
 //!
 //! If a zone has only one provider, a record set with a line or weights that the provider does not support is an error
 //! for the operator to fix. If it has several, the set is written in full to those that support it. The others get the
@@ -20,9 +21,9 @@ pub fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
     (full.features != caps.features).then_some(full)
 }
 
-/// Returns the services' record sets that this provider cannot store as intended, because it lacks support for ISP
-/// lines or weights. `full` holds the record sets computed for a provider with both features, and `composed` those
-/// computed for this provider.
+/// Returns the services' record sets that this provider cannot store as intended, because it lacks ISP lines or
+/// weights. `full` holds the sets as computed for a provider with both features. `composed` holds them as computed for
+/// this provider.
 pub fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
     let refused: BTreeSet<&RecordKey> = composed.refused.iter().map(|it| &it.key).collect();
     let is_lost = |set: &Desired| {
@@ -58,8 +59,8 @@ pub fn warning(set: &Desired, features: &Features) -> Refusal {
 }
 
 /// Simplifies the desired record sets for a provider without ISP lines or weights. Weights are removed. A set on an ISP
-/// line is removed only if a set on the line `default` can answer its clients; otherwise planning reports it as an
-/// error later. Returns a warning for each set whose clients get different answers.
+/// line is removed only if a set on the line `default` can answer its clients. Otherwise the set stays, and causes an
+/// error when the changes are planned. Returns a warning for each set whose clients get different answers.
 pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     let on_lines = desired.iter().filter(|set| lacks_line(set, features));
     let needed: BTreeSet<&DomainName> = on_lines.map(|set| &set.key.name).collect();
@@ -87,8 +88,8 @@ pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     warnings
 }
 
-/// Whether a record of type `default`, on the default ISP line, can substitute for a record of type `on_line` on
-/// another line. It can if the types are equal, if `default` is CNAME, or if an A or AAAA record substitutes for a
+/// Whether a record on the default ISP line can substitute for a record on another line. `default` and `on_line` are
+/// their types. It can if the types are equal, or if `default` is CNAME. An A or AAAA record can also substitute for a
 /// CNAME.
 fn stands_in(default: &RecordType, on_line: &RecordType) -> bool {
     let is_address = default.is("A") || default.is("AAAA");

@@ -22,19 +22,21 @@ pub struct LineVerdicts {
 impl Document for LineVerdicts {}
 
 impl LineVerdicts {
-    /// The target's health verdicts for an ISP line and then for the wider lines that contain it, the nearest first.
+    /// The health verdicts for a checked target, as seen from an ISP line. The line's own verdict comes first, then
+    /// those of the ever wider lines that contain it.
     pub fn along(&self, line: &LineCode) -> impl Iterator<Item = &LineVerdict> {
         line.lineage().filter_map(|line| self.lines.get(&line))
     }
 
-    /// Whether the target is up for a line, as decided by the members that probe from inside that line, or else from
-    /// inside its nearest parent line. `None` if none of them decide, so that the Raft voters' verdict applies.
+    /// Whether the health check target is up for an ISP line. The members that probe from inside that line decide, or
+    /// else those in its nearest parent line. `None` if none of them has decided. The Raft voters' verdict then
+    /// applies.
     pub fn verdict(&self, line: &LineCode) -> Option<&Verdict> {
         self.along(line).find_map(LineVerdict::in_force)
     }
 
-    /// The target's latency from a line. It comes from the line itself or its nearest parent line, whichever first has
-    /// a verdict or a latency from the members that probe there.
+    /// The latency of the checked server, as measured by members on the ISP line `line`. If that line has neither a
+    /// health verdict nor a latency, the nearest parent line with one of the two is used.
     pub fn latency_ms(&self, line: &LineCode) -> Option<u32> {
         let has_say = |it: &&LineVerdict| it.in_force().is_some() || it.latency_ms.is_some();
         self.along(line).find(has_say)?.latency_ms

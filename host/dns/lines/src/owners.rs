@@ -28,8 +28,8 @@ pub struct Owner {
     /// address is published only after its first health check result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<IpAddr>,
-    /// The sites that rank above the ISP line's current sites, but have had an outage and await a fail-back. Until
-    /// then, they get the line only if no other site is healthy.
+    /// The sites that are preferred over the ISP line's current sites, but have had an outage. They wait for a
+    /// fail-back, which returns the line to them. Until then, they get the line only if no other site is healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<SiteCode>,
     /// The better-ranked sites that are healthy again and wait for a manual or scheduled fail-back, the best first.
@@ -55,8 +55,8 @@ impl Owner {
         weights.filter(|it| !it.is_empty())
     }
 
-    /// Selects which of a site's `addresses` to publish in DNS: those that were already admitted after a health check.
-    /// If there are none, the site's new addresses are published without waiting for a check.
+    /// Selects which of a site's `addresses` to publish in DNS. Normally these are the ones that were accepted after a
+    /// health check. If there are none, the site's new addresses are published without waiting for a check.
     pub(crate) fn holds(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let those = |is_held: &dyn Fn(&IpAddr) -> bool| {
             let held: Vec<IpAddr> = addresses.iter().copied().filter(is_held).collect();
@@ -100,8 +100,8 @@ impl Owners {
         })
     }
 
-    /// Clears the per-address results of health checks: the lists of addresses to leave out of DNS records and to admit
-    /// to them. Each ISP line's record then gets all addresses of the sites that serve the line.
+    /// Clears the two lists that health checks produce for single addresses: those left out of DNS records, and those
+    /// admitted to them. Each ISP line's record then gets all addresses of the sites that serve the line.
     pub fn leave_nothing_out(&mut self) {
         for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
             owner.left_out.clear();
@@ -109,9 +109,9 @@ impl Owners {
         }
     }
 
-    /// Performs a manual fail-back on one ISP line, or on all: the recovered sites that wait for it may get the line
-    /// when lines are next assigned to sites. Returns those sites by line. A site that is still down needs another
-    /// fail-back later.
+    /// Performs a manual fail-back: lets recovered sites take their ISP lines back at the next assignment of lines.
+    /// `only` limits this to one line. Returns those sites, by line. A site that is still down needs another fail-back
+    /// later.
     pub fn fail_back(&mut self, only: Option<&LineCode>) -> BTreeMap<LineCode, BTreeSet<SiteCode>> {
         let mut released: BTreeMap<LineCode, BTreeSet<SiteCode>> = BTreeMap::new();
         let lines = self.lines_mut().iter_mut();

@@ -30,8 +30,8 @@ pub struct ServicePolicy {
     /// The capacity of each site, in the same unit as the demand and load that are reported for the service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<SiteCode, Amount>,
-    /// After the policy plugin has moved an ISP line to other sites or changed their weights, only a failure moves the
-    /// line for this many milliseconds.
+    /// How long an ISP line stays as it is after the policy plugin has moved it or changed its sites' weights. Only a
+    /// failure can move the line sooner. Milliseconds.
     #[serde(default = "standard_hold_ms")]
     pub hold_ms: u64,
 }
@@ -71,12 +71,12 @@ impl ServicePolicy {
     }
 }
 
-/// The latest proposal of a service's policy plugin for which sites serve each ISP line. It may be older than the site
-/// health that it is combined with.
+/// The latest proposal from a service's policy plugin. It says which sites should serve each ISP line. It may be older
+/// than the site health data that is used with it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Advice {
-    /// The policy plugin has not answered this leader yet. ISP lines stay at the sites that it chose earlier, as long
-    /// as those sites are healthy.
+    /// The current Raft leader has no answer from the policy plugin yet. ISP lines stay at the sites that the plugin
+    /// chose earlier, as long as those sites are healthy.
     #[default]
     Pending,
     /// The policy plugin has failed, so the built-in ranking of sites decides which site serves each ISP line.

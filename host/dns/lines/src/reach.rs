@@ -1,5 +1,5 @@
-//! Finds the settings of a service that have effects beyond the records of its zone. A user who may only change that
-//! zone must not set them. Pure.
+//! Finds the settings of a service that have effects outside the records of its DNS zone. A user whose rights cover
+//! only that zone must not set them. Does no I/O.
 
 use portolan_dns::{Family, InvalidField, is_global};
 use portolan_health::CheckKind;
@@ -23,8 +23,8 @@ pub struct Surroundings<'a> {
     pub addresses: &'a SiteAddresses,
 }
 
-/// The first field of a service whose new value has an effect outside the service's zone, such as making members probe
-/// another port or run a command. A user who may only change that zone must not set such a field.
+/// Returns the first changed field of a service that has an effect outside the service's DNS zone. Such a field might
+/// make members probe another port or run a command. A user with rights on only that zone must not set it.
 pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<InvalidField> {
     let before = around.services.iter().find(|it| it.name == service.name);
     if service.survivor.is_some() && before.is_none_or(|it| it.survivor != service.survivor) {
@@ -34,8 +34,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("survivor", why));
     }
-    // Any change to a service that follows a database cluster (`follow`) has effects outside its DNS zone, because its
-    // health check and its sites decide where the cluster's masters go.
+    // A service with `follow` points to the masters of a database cluster. Its health check and its sites also decide
+    // where those masters go. So any change to it has effects outside its DNS zone.
     if service.follow.is_some() && before != Some(&service) {
         let why = message!(
             "line-masters-cluster-move-when-service",
@@ -43,8 +43,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("follow", why));
     }
-    // A user who is limited to one zone may not add or change a health check that uses credentials. This holds even if
-    // the service has no site to probe yet, because the credentials would be sent to a site that is added later.
+    // A user whose rights cover only one zone may not add or change a health check that uses credentials. This holds
+    // even if the service has no site to probe yet. A site added later would receive the credentials.
     if let Some(check) = &service.check
         && !check.kind.credentials().is_empty()
         && before.is_none_or(|it| it.check != service.check)
@@ -64,9 +64,9 @@ fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
     check.map(|check| &check.kind)
 }
 
-/// Returns the reason why a user who is limited to one zone may not add this health check at a site, or `None` if the
-/// check is allowed. Such a user must not make members run commands or probe private endpoints, unless the same check
-/// already runs there.
+/// Decides whether a user whose rights cover only one zone may add this health check at a site. Returns the reason for
+/// a refusal, or `None`. Such a user must not make members run commands or probe private endpoints. A check that
+/// already runs at the site is always allowed.
 fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<Message> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
     let running: Vec<&CheckKind> =
@@ -113,7 +113,7 @@ mod tests {
             .unwrap()
     }
 
-    /// Simulates a user who is limited to one zone changing a service from `before` to `service`. Returns the name of
+    /// Changes a service from `before` to `service`, as a user with rights on only one DNS zone. Returns the name of
     /// the field that is refused, or `None` if the change is allowed.
     fn refused(service: &Service, before: Option<&Service>) -> Option<String> {
         let tcp = json!({"type": "tcp", "port": 8080});

@@ -48,8 +48,8 @@ pub struct Service {
     /// The health check that runs against every site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// Where the service's records point: to sites, to the nodes of a cluster, or to a site resource (a database or the
-    /// like that is active at one site at a time).
+    /// What the service's records point to: sites, the nodes of a cluster, or a site resource. A site resource is
+    /// active at one site at a time, such as a database.
     #[serde(default)]
     pub target: Target,
     /// The ISP lines that the service has records on. If left out, these are `default` and all lines that its sites
@@ -186,7 +186,7 @@ pub enum WithoutLines {
     expecting = "{\"sites\": \"all\"}, {\"sites\": [codes]}, {\"resource\": name}, or {\"namespace\", \"cluster\", \"role\", \"shard\"}"
 )]
 pub enum Target {
-    /// The records point to the addresses of sites.
+    /// The service's DNS records point to the addresses of sites.
     Sites(#[serde(deserialize_with = "portolan_types::object")] SitesTarget),
     /// The records point to nodes of a sharded cluster.
     Cluster(#[serde(deserialize_with = "portolan_types::object")] ClusterTarget),
@@ -283,8 +283,8 @@ pub enum NodeRole {
 impl Document for Service {}
 
 impl Service {
-    /// Whether this service's ISP lines are always assigned to the same sites as those of `other`: only their names
-    /// differ, and they have no health check or policy plugin that could tell them apart.
+    /// Whether this service and `other` always get the same sites for their ISP lines. That holds if they differ only
+    /// in their names, and have no health check or policy plugin.
     pub fn is_steered_like(&self, other: &Self) -> bool {
         let renamed = || Self {
             name: other.name.clone(),

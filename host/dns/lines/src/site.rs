@@ -43,9 +43,9 @@ pub struct Site {
     /// for evacuating it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_members: BTreeSet<MemberId>,
-    /// The names of operator-defined DNS records that are allowed to go down with the site; `*.sh.example.com` stands
-    /// for all names below. Any other such record that points to the site is reported as a risk when the loss of the
-    /// site is predicted.
+    /// The names of operator-defined DNS records that may become unreachable when this site is lost. `*.sh.example.com`
+    /// stands for all names below it. The prediction of the site's loss reports a risk for every other such record that
+    /// points to the site.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_names: BTreeSet<DomainName>,
     /// The differences between this site's web servers and those of other sites that the operator accepts as harmless,
@@ -55,8 +55,8 @@ pub struct Site {
     /// The ISP lines whose clients the site serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
-    /// The priority with which the site takes over a line that none of the line's own sites can serve; the lowest
-    /// number comes first. `null` if it never takes over a line.
+    /// The site's rank as a fallback for ISP lines whose own sites cannot serve them. The site with the lowest number
+    /// takes over first. `null` if the site never takes over a line.
     #[serde(default = "readiness")]
     pub fallback: Option<u32>,
     /// The site's addresses, by family.

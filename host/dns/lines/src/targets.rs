@@ -51,7 +51,7 @@ impl Target {
         TargetId(hex::encode(&Sha256::digest(text)[..ID_BYTES]))
     }
 
-    /// How long the assignment of ISP lines to sites waits for this health check target's first up or down result, in
+    /// How long to wait for this target's first health result (up or down) before assigning ISP lines to sites, in
     /// milliseconds. It is the time needed to declare the target down if it never answers.
     pub fn first_verdict_ms(&self) -> u64 {
         let pace = self.pace();

@@ -111,8 +111,8 @@ impl<S: HealthView> Outage<'_, S> {
         ))
     }
 
-    /// Describes what clients get if the site that serves their line has unknown health, because too few voters can
-    /// check it. Such a site keeps the line even if it is dead.
+    /// Describes what clients get when too few voters can check the site that serves their ISP line. The site's health
+    /// is then unknown, so it keeps the line even if it is dead.
     fn unchecked(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let site = self.runs.iter().find(|site| {
             owner.sites.contains(&site.code)
@@ -169,8 +169,8 @@ impl<S: HealthView> Outage<'_, S> {
         let rtype = family.record_type();
         let mut above = line.ancestors();
         let gets = match above.find(|it| self.owners.of(it, family).is_some()) {
-            // Nothing to report: a site serves the ISP line in the other address family, and in this family clients get
-            // the records of a wider line.
+            // Nothing to report. A site serves this ISP line in the other address family (IPv4 or IPv6). In this
+            // family, clients get the records of a parent line that includes this one.
             Some(_) if self.owners.lines.contains_key(line) => return None,
             Some(above) => message!("line-record-of", "the {rtype} record of {above}"),
             None => message!("line-no-record", "no {rtype} record"),

@@ -72,9 +72,9 @@ pub fn check_uplinks(
     services.try_for_each(|service| check_survivor(service, &group, "member"))
 }
 
-/// Refuses survivor mode (DNS failover without a Raft quorum) if one of the service's sites represents just one of a
-/// member's internet connections. Without a quorum, a member acts for one site only and does not monitor its
-/// connections. `at` is the field that the error names.
+/// Refuses survivor mode (DNS failover without a Raft quorum) for a service that runs at an uplink site. Such a site
+/// stands for one of a member's internet connections. Without a quorum, a member acts for one site only and does not
+/// monitor its connections. `at` is the field that the error names.
 pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<(), InvalidField> {
     let mut own = sites.iter().filter(|site| service.runs_at(&site.code));
     match own.find(|site| service.survivor.is_some() && is_uplink(site, sites)) {
@@ -92,9 +92,9 @@ pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<()
     }
 }
 
-/// Validates a site that represents one of a member's internet connections. Each address detection that queries the
-/// internet must name the connection in `via`. An outage of the connection must also be noticeable, through a health
-/// check or through those detections.
+/// Validates a site that represents one of a member's internet connections. Each address detection method that queries
+/// the internet must name that connection in `via`. The site also needs a health check or such a method, so that an
+/// outage of the connection is noticed.
 fn check_evidence(site: &Site) -> Result<(), InvalidField> {
     let mut proven = 0;
     for (family, methods) in site.detections() {

@@ -33,9 +33,9 @@ pub fn wildcards_above(name: &DomainName, zone: &ZoneName) -> impl Iterator<Item
     above.filter_map(|it| DomainName::parse(&format!("*.{it}")).ok())
 }
 
-/// Generates CNAMEs for names that a wildcard service stops matching because a record exists below them (empty
-/// non-terminals). Each CNAME leads back to the wildcard. `records` and `services` are the names of the zone's static
-/// records and services.
+/// Generates CNAMEs that keep a wildcard service working for empty non-terminals. These are names with no records of
+/// their own but with a record below them, so a DNS wildcard does not match them. Each CNAME points back to the
+/// wildcard. `records` and `services` are the names of the zone's static records and services.
 pub fn wildcard_cnames(
     zone: &ZoneName,
     records: &BTreeSet<&DomainName>,
@@ -75,8 +75,8 @@ pub fn wildcard_cnames(
     cnames.into_iter().filter_map(cname).collect()
 }
 
-/// Portolan generates CNAMEs that point names without records at a wildcard service. This function drops such a CNAME
-/// if the name has unmanaged records at the provider, because a wildcard does not apply to a name with records.
+/// Drops generated wildcard CNAMEs at names that have unmanaged records at the provider. Portolan generates such CNAMEs
+/// to point names without records at a wildcard service. A wildcard must not apply to a name that has records.
 pub fn spare_unmanaged_names(
     desired: &mut Vec<Desired>,
     observed: &Observation,

@@ -116,7 +116,7 @@ impl Attributes {
         self
     }
 
-    /// Whether a record that has the attributes `standing` already matches these, so that no write is needed.
+    /// Whether a record's current attributes (`standing`) already match these desired ones. If so, no write is needed.
     pub fn are_met_by(&self, standing: &Self) -> bool {
         self.0
             .iter()

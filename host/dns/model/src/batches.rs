@@ -8,8 +8,8 @@ use crate::plan::{Action, ActionKind};
 use crate::record::{RecordKey, at_name, cannot_coexist};
 
 /// Splits a zone's planned record changes into batches of up to `size`, keeping their order. If one record set replaces
-/// another at a name, all changes at that name go into one batch, even if it exceeds `size`, so that the provider can
-/// apply them atomically.
+/// another, all changes at that name go into one batch. The provider can then apply them atomically. Such a batch may
+/// exceed `size`.
 pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
     let names = |kind| -> HashSet<&DomainName> {
         let of_kind = actions.iter().filter(|action| action.kind == kind);
@@ -38,9 +38,9 @@ pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
 
 /// The deletes that must wait because a record set cannot be written now, each with the key of that set.
 ///
-/// No record set is deleted at a name where another set cannot be written yet, because the unwritten set may be its
-/// replacement. The exception is a delete that makes room for a create: it waits only for sets on its own ISP line, so
-/// that a problem on one line does not keep the other lines from failing over.
+/// A set that cannot be written yet may be the replacement for another set at its name. So deletes at that name wait.
+/// The exception is a delete that makes room for a create: it waits only for sets on its own ISP line. A problem on one
+/// line then does not keep the other lines from failing over.
 pub fn held_deletes<'a>(
     actions: &[Action],
     unwritten: impl Iterator<Item = &'a RecordKey>,

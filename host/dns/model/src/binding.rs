@@ -30,14 +30,14 @@ pub struct UnsealedBinding {
     pub access: UnsealedAccess,
 }
 
-/// The proxy and TLS settings with which a binding reaches its provider, with the secrets decrypted. The default is a
-/// direct connection.
+/// The proxy and TLS settings for connecting to a DNS provider, with the secrets decrypted. The default is a direct
+/// connection.
 #[derive(Debug, Clone, Default)]
 pub struct UnsealedAccess {
     /// The binding's connection settings that are set (`proxy`, `ca` and so on), in the form that the plugin host
     /// parses.
     pub fields: serde_json::Map<String, serde_json::Value>,
-    /// The login for the binding's proxy, as `USER:PASSWORD`.
+    /// The login for the proxy through which the DNS provider is reached, as `USER:PASSWORD`.
     pub proxy_login: Option<SecretString>,
     /// The private key of the binding's client certificate, in PEM.
     pub client_key: Option<SecretString>,
@@ -97,8 +97,8 @@ pub trait Providers: Send + Sync {
     /// compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}
 
-    /// Checks on this member the file from which a provider binding reads its `rotating_credentials`. Returns the
-    /// reason if the file's current content cannot be used with this plugin.
+    /// Checks this member's copy of the file that holds a DNS provider's `rotating_credentials`. Returns the reason if
+    /// the plugin cannot use the file's current content.
     async fn credentials_fault(
         &self,
         _plugin: &str,

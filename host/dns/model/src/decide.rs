@@ -162,8 +162,8 @@ impl<'a> Decision<'a> {
         };
         let has_attributes = observed.has_attributes_of(target);
         let same = observed.data == target.data && has_attributes;
-        // If the provider does not let a service's record set be changed, report that even while the set is correct, so
-        // that the operator finds out before a failover needs to change it.
+        // The provider may forbid changes to a service's record set. Report that even while the set is correct, so that
+        // the operator finds out before a failover needs to change it.
         if let Some(reason) = observed
             .restriction()
             .filter(|_| observed.is_alias() || same && desired.is_of_service())
@@ -247,9 +247,8 @@ impl<'a> Decision<'a> {
         observed: Option<&'a RecordSet>,
     ) -> Result<&'a RecordSet, Message> {
         let met = observed.filter(|existing| desired.is_met_by(existing));
-        // If the desired record set is paused and the provider already has it in that state, do not check that the
-        // plugin supports it. Someone may have paused it directly at the provider, even though the plugin cannot pause
-        // sets.
+        // Skip the check of the plugin's capabilities if the record set should be paused and already is at the
+        // provider. Someone may have paused it there directly, even if the plugin cannot pause sets.
         if desired.serves() || met.is_none() {
             admissible(desired, self.input.caps)?;
         }
@@ -436,9 +435,9 @@ impl<'a> Decision<'a> {
         beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
-    /// Calls `withhold`, which removes the planned changes of a zone that must not be made, until it removes no more.
-    /// It is repeated because removing one change can rule out another. The loop ends because each pass but the last
-    /// removes changes.
+    /// Calls `withhold` repeatedly, until it removes nothing more. `withhold` removes forbidden changes from a zone's
+    /// planned changes. Removing one change can make another forbidden, so one pass is not enough. The loop ends
+    /// because every pass but the last shortens the list.
     fn withhold_until_settled(&mut self, withhold: impl Fn(&mut Self)) {
         loop {
             let left = self.actions.len();
@@ -449,7 +448,7 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// Refuses to delete a record set while a desired set that may replace it cannot be written.
+    /// Holds back the deletion of a record set if its possible replacement cannot be written to the DNS provider.
     fn withhold_deletes_beside_refusals(&mut self) {
         let held = held_deletes(&self.actions, self.refused.iter().map(|it| &it.key));
         self.withhold(|action| {
@@ -480,8 +479,8 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// If the provider requires a record set on the line `default` beside each set on another line, refuses the creates
-    /// and deletes that would break this rule.
+    /// Some DNS providers allow a record set on an ISP line only if the same name and type also exist on the line
+    /// `default`. For those, refuses each create or delete that would break this rule.
     fn withhold_what_lacks_a_default_line(&mut self) {
         if !self.input.caps.features.needs_default_line {
             return;
@@ -507,7 +506,8 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Removes from the zone's planned changes those for which `against` gives a reason, and reports them as refused.
+    /// Calls `against` for each planned change to the zone. If it returns a reason, the change is dropped and reported
+    /// as refused.
     fn withhold(&mut self, against: impl Fn(&Action) -> Option<Message>) {
         let refused = &mut self.refused;
         self.actions.retain(|action| match against(action) {
@@ -548,9 +548,9 @@ impl<'a> Decision<'a> {
     }
 }
 
-/// Orders the actions of a plan. Creates and updates come first, those on the line `default` before others, and each
-/// after the delete that makes room for it. Then come the other deletes, the line `default` last, and then the actions
-/// that change nothing.
+/// Orders the planned changes to a zone's records. Creates and updates come first, starting with those on the ISP line
+/// `default`. A delete that makes room for one of them goes before it. The other deletes follow, ending with those on
+/// `default`. Actions that change nothing come last.
 fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
     let is_change = |action: &Action| action.kind != ActionKind::None;
     let (mut actions, mut rest): (Vec<_>, Vec<_>) = actions.into_iter().partition(is_change);
@@ -562,8 +562,9 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
         let mut beside = at_name(&creates, &key.name).map(|(key, ())| key);
         beside.find(|it| it.displaces(key)).cloned()
     };
-    // Some providers accept record sets on other ISP lines only while the name has a set on the line `default`. If that
-    // set is deleted to make room for its replacement, delete the other lines' sets just before it.
+    // Some providers accept record sets on other ISP lines only while the name has a set on the line `default`. That
+    // set may have to be deleted to make room for its replacement. In that case, delete the other lines' sets just
+    // before it.
     let with_default = |key: &RecordKey| {
         let default = RecordKey { line: LineCode::default_line(), ..key.clone() };
         needs_default_line.then(|| replacement(&default)).flatten()

@@ -1,7 +1,7 @@
 //! Remembers the record attributes at one name, so that a record gets them back when it is created again. Pure.
 //!
-//! For a record that exists, the provider's attributes are authoritative. Addresses, a CNAME and an ALIAS on one line
-//! replace one another, so each inherits attributes from the others.
+//! For a record that exists, the DNS provider's attributes are authoritative. Address records, a CNAME and an ALIAS on
+//! the same ISP line can replace one another. The new record then inherits the attributes of the one that it replaces.
 
 use serde::{Deserialize, Serialize};
 
@@ -54,8 +54,8 @@ impl KeptAttributes {
         self.0.iter().all(|it| it.attributes.is_empty())
     }
 
-    /// The provider-specific attributes (such as a proxy flag or comment) that all remembered records with this key and
-    /// one of these values have in common.
+    /// Finds the remembered records that have this key and one of these values. Returns the provider-specific
+    /// attributes that they all share, such as a proxy flag or a comment.
     pub fn of(&self, key: &RecordKey, values: &[RecordValue]) -> Attributes {
         Attributes::shared(
             self.0
@@ -65,8 +65,8 @@ impl KeptAttributes {
         )
     }
 
-    /// The provider-specific attributes (such as a proxy flag) that all remembered A and AAAA records of one DNS name
-    /// have in common. Deleted records count too, so that a failover does not change the result.
+    /// The provider-specific attributes, such as a proxy flag, that all A and AAAA records of one DNS name share.
+    /// Remembered deleted records count too, so that a failover does not change the result.
     pub fn of_addresses(&self) -> Attributes {
         let addresses = self.0.iter().filter(|it| matches!(it.key.rtype.as_str(), "A" | "AAAA"));
         Attributes::shared(addresses.map(|it| &it.attributes))
@@ -102,9 +102,9 @@ impl KeptAttributes {
         self.0.splice(..0, gone.split_off(gone.len().saturating_sub(MAX_GONE)));
     }
 
-    /// Preserves record attributes (such as a proxy flag or comment) across a failover. Each desired value inherits the
-    /// attributes that it had when it last existed, or those of the record that it replaces, unless the provider
-    /// already has them. The result is saved for later failovers.
+    /// Preserves record attributes (such as a proxy flag or comment) across a failover. Each desired value gets back
+    /// the attributes that it had when it last existed. Failing that, it takes those of the record that it replaces.
+    /// Attributes that the provider already has are not added. The result is saved for later failovers.
     pub fn carry(
         &mut self,
         desired: &mut Desired,
@@ -149,8 +149,8 @@ impl KeptAttributes {
     }
 }
 
-/// Repeats on `attributes` an edit that was made to another record, whose attributes went from `before` to `after`. An
-/// attribute is changed only if its current value equals that in `before`.
+/// Another record's attributes have changed from `before` to `after`. This applies the same change to `attributes`. An
+/// attribute is left alone if its value differs from the one in `before`.
 fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
     for name in before.0.keys().chain(after.0.keys()) {
         if attributes.0.get(name) == before.0.get(name) {

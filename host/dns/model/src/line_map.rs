@@ -1,9 +1,9 @@
 //! Translates Portolan's codes for regional lines (provinces, countries, continents) to a vendor's own: `CT-gd` is
 //! `cn_telecom_guangdong` at Alibaba. Pure.
 //!
-//! Plugins read and write only their provider's line codes, and ownership is recorded under those codes. So a record
-//! set has the same key at the provider whether the operator writes `CT-gd` or the provider's code, and switching
-//! between the two changes nothing there.
+//! Plugins read and write only their provider's line codes. Portolan records which sets it owns under those codes too.
+//! The operator may write either `CT-gd` or the provider's code. Both give the same record set at the provider, so
+//! switching between them changes nothing there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,8 +23,8 @@ pub struct LineMap {
 /// The result of [`LineMap::translate`].
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// Maps each of the provider's own ISP line codes that the translation has put in to the Portolan line code that it
-    /// replaced, such as `CT-gd`.
+    /// The ISP line codes that were translated. Each key is the DNS provider's own code, and its value is the Portolan
+    /// code that it replaced, such as `CT-gd`.
     pub nested: BTreeMap<LineCode, LineCode>,
     /// The desired record sets that were removed because their ISP line cannot be translated to one of the provider's
     /// line codes.
@@ -66,8 +66,8 @@ impl LineMap {
         lines.extend(nested);
     }
 
-    /// Makes each record set that was read from the provider findable under Portolan's line code (such as `CT-gd`) too,
-    /// by adding a copy to the map. The copy's own key keeps the provider's code.
+    /// `sets` holds record sets under the DNS provider's own line codes. This adds a copy of each under Portolan's line
+    /// code (such as `CT-gd`), so that both codes find it. The `key` field of the copy keeps the provider's code.
     pub fn add_aliases(&self, sets: &mut BTreeMap<RecordKey, RecordSet>) {
         let aliases = sets.values().filter_map(|set| {
             let key = on_line(&set.key, self.alias(&set.key.line)?);
@@ -77,9 +77,9 @@ impl LineMap {
         sets.extend(aliases);
     }
 
-    /// Translates Portolan's ISP line codes to the provider's codes, in the desired record sets and in the keys of the
-    /// sets to leave unchanged (`kept`). Also removes from the existing record sets (`sets`) the copies that
-    /// `add_aliases` added under a second key.
+    /// Translates Portolan's ISP line codes to the DNS provider's codes, in `desired` and in `kept` (the record sets to
+    /// leave unchanged). `sets` holds the existing record sets. `add_aliases` has listed some of them under a second
+    /// key, and these duplicates are removed.
     pub fn translate(
         &self,
         desired: &mut Vec<Desired>,
@@ -162,8 +162,8 @@ impl LineMap {
     }
 }
 
-/// Whether the provider already has records at the key's name under the key's untranslated line code. If so, the code
-/// is the account's own custom line (which may be called `CT-gd`, for example) and must not be translated.
+/// Whether the provider already has records with exactly this key's name and ISP line code. If so, the code names a
+/// custom line of the account, such as one called `CT-gd`. It must then not be translated to another line code.
 fn has_the_very_code(sets: &BTreeMap<RecordKey, RecordSet>, key: &RecordKey) -> bool {
     at_name(sets, &key.name).any(|(other, _)| other.line == key.line)
 }

@@ -86,8 +86,9 @@ impl LineCode {
         self.lineage().any(|line| line == *other)
     }
 
-    /// The nested line that a person probably means by `ct-GD`, `CT_guangdong`, `广东电信` or `JP`. Such a word may also be
-    /// a provider's own code, so use this only as a hint for a code that no provider has.
+    /// Guesses which nested ISP line (a province, country or continent) a person means by `ct-GD`, `CT_guangdong`,
+    /// `广东电信` or `JP`. Such a word may also be a provider's own code. So use this only as a hint when no provider has
+    /// the code.
     pub fn probably_meant(&self) -> Option<Self> {
         let word = self.as_str();
         let meant = match word.split_once(['-', '_']) {

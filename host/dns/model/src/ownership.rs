@@ -5,8 +5,8 @@
 
 use crate::{Action, ActionKind, Outcome, Owned, Ownership, Plan, ProviderError, RecordSet};
 
-/// Applies a plan's bookkeeping to `owned`, the list of record sets that Portolan manages. Removes the sets that
-/// Portolan has stopped managing, and saves the current data of the sets that are already correct at the provider.
+/// Updates `owned`, the list of record sets that Portolan manages, from a plan of DNS changes. Removes the sets that
+/// Portolan has stopped managing. Saves the current data of the sets that are already correct at the provider.
 pub fn settle(owned: &mut Ownership, plan: &Plan) {
     for key in &plan.forgotten {
         owned.remove(key);
@@ -31,13 +31,13 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     };
     match action.kind {
         ActionKind::Create => entry = entry.in_doubt(),
-        // If no last known data is stored for the record set, store its existing data. That marks the set as Portolan's
-        // own, which is safe because only owned or adopted sets are updated.
+        // If the ownership entry has no last known data, fill in the data that the record set has now. This marks the
+        // set as owned by Portolan. That is safe, because only owned or adopted sets are ever updated.
         ActionKind::Update => {
             entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }
-        // Mark the ownership of the record set as uncertain: once the delete has taken effect, a set that appears under
-        // this key may belong to someone else.
+        // After the delete, someone else may create a record set under the same key. So record that Portolan's
+        // ownership of the set is uncertain.
         ActionKind::Delete => {
             entry = entry.in_doubt();
             entry.pending.extend(contents(&action.before));

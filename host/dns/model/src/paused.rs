@@ -2,9 +2,9 @@
 
 use crate::{Desired, Features, Observation};
 
-/// Removes disabled records from the desired state if the provider cannot store them; DNS answers are the same either
-/// way. A record set with only disabled records is removed entirely, unless an identical set exists at the provider, as
-/// it may after an adoption.
+/// Removes disabled records from the desired state if the DNS provider cannot store them. This does not change any DNS
+/// answer. A record set with only disabled records is removed entirely. The exception is a set that the provider
+/// already has in identical form, such as one that Portolan took over.
 pub fn leave_out_paused(desired: &mut Vec<Desired>, features: &Features, observed: &Observation) {
     desired.retain_mut(|set| {
         if set.serves() {

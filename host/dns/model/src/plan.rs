@@ -107,9 +107,9 @@ pub struct Owned {
 }
 
 impl Owned {
-    /// Whether an existing record set is Portolan's own. Until Portolan knows that its create has taken effect, that is
-    /// so only if all the set's values are among those that it tried to write. This protects a set that someone else
-    /// created meanwhile.
+    /// Whether an existing record set is Portolan's own. It always is once a write by Portolan is known to have
+    /// succeeded. Until then, all its values must be among those that Portolan tried to write. This protects a set that
+    /// someone else created meanwhile.
     pub fn recognises(&self, observed: &RecordData) -> bool {
         let is_pending = |value: &RecordValue| self.pending.contains(&value.content);
         self.last.is_some() || observed.values.iter().all(is_pending)
@@ -151,7 +151,7 @@ pub type Normalized = BTreeMap<RecordKey, Result<RecordSet, ProviderError>>;
 #[derive(Debug, Clone, Copy)]
 pub struct PlanInput<'a> {
     pub zone: &'a ZoneName,
-    /// The provider binding that serves the zone.
+    /// The name of the DNS provider account that serves the zone.
     pub binding: &'a BindingName,
     /// The capabilities of the zone's provider.
     pub caps: &'a Caps,
@@ -261,8 +261,7 @@ pub struct Plan {
     /// The managed record sets that are already correct at the provider. Each maps to its current TTL and values, which
     /// are saved as its last known state.
     pub confirmed: BTreeMap<RecordKey, RecordData>,
-    /// The record sets to remove from the list of Portolan's own, because they are no longer its own or no longer
-    /// exist.
+    /// The record sets that Portolan should stop tracking as its own. It no longer owns them, or they no longer exist.
     pub forgotten: BTreeSet<RecordKey>,
 }
 

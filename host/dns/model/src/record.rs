@@ -45,7 +45,7 @@ impl RecordKey {
     }
 }
 
-/// All entries of a map at one name.
+/// All entries of `sets` whose key has the domain name `name`.
 pub fn at_name<'a, T>(
     sets: &'a BTreeMap<RecordKey, T>,
     name: &'a DomainName,

@@ -17,8 +17,8 @@ pub enum Omission {
     /// Writes the record set to the provider without the comments and tags that an operator has set. They stay in
     /// Portolan's desired state, so nothing is lost.
     Requested,
-    /// Sends the record set without any comments or tags, not even those that it would inherit from the records that
-    /// were at its name before.
+    /// Sends the record set without any comments or tags. This also omits those inherited from earlier records with the
+    /// same name.
     All,
 }
 
@@ -60,9 +60,9 @@ impl Action {
     }
 }
 
-/// Asks the provider whether it would accept each rejected record set without its comments and tags. If so, removes the
-/// comments and tags from the set and updates `normalized`. Returns the original rejection reasons of these sets. If
-/// asking the provider fails, the set stays rejected.
+/// The DNS provider may have rejected record sets only for their comments or tags. This asks whether it would accept
+/// each rejected set without them. If so, they are removed from the set, and `normalized` is updated. Returns the
+/// original rejection reasons of those sets. If the provider cannot be asked, the set stays rejected.
 pub async fn leave_out_refused_texts(
     provider: &dyn DnsProvider,
     zone: &ZoneName,

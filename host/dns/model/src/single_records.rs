@@ -37,8 +37,8 @@ const MAX_VALUES: u32 = 100;
 const CHANGES_PER_CALL: u32 = 50;
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 8;
-/// Within one `apply` call, no change starts more than this long after the first. By then, the records that were read
-/// and the caller's check that it is still the leader may be out of date.
+/// The time limit for starting further record changes in one `apply` call, counted from the first change. After this
+/// time, the records that were read may be out of date. The caller may also no longer be the Raft leader.
 const BEGINS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A DNS provider that builds record sets from the single records of a vendor's API.
@@ -319,7 +319,8 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
     }
 }
 
-/// A desired set in the form in which a read will return it, or why the vendor cannot store it.
+/// Converts a desired record set to the form in which the DNS provider will return it. Fails with the reason if the
+/// provider cannot store the set.
 fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, ProviderError> {
     let key = &set.key;
     let unsupported = |what: &str| {

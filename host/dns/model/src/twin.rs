@@ -191,7 +191,7 @@ impl Twin {
         self.state.lock().called.clone()
     }
 
-    /// The changes that were requested although the zone was already as desired.
+    /// The record sets for which a change was requested needlessly, because they already had the desired content.
     pub fn repeated(&self) -> Vec<RecordKey> {
         self.state.lock().repeated.clone()
     }

@@ -24,7 +24,7 @@ pub(crate) struct Question<'a> {
     pub(crate) dice: u64,
 }
 
-/// The kind of an answer. Rate limiting counts answers of one kind together.
+/// The kind of a DNS response. Rate limiting counts responses of the same kind together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
     Positive,
@@ -47,9 +47,9 @@ pub(crate) struct Answer {
     pub(crate) differs_by_line: bool,
     /// Whether a weighted value was selected at random.
     pub(crate) is_random: bool,
-    /// The name under which rate limiting counts this answer, if not the requested name. Answers from one wildcard,
-    /// from one delegation, or for nonexistent names of one zone are counted together, because a client can make up any
-    /// number of such names.
+    /// The domain name under which rate limiting counts this answer, if it is not the requested name. Some answers
+    /// share one count, because a client can make up any number of names for them. These are answers from one wildcard,
+    /// from one delegation, or for nonexistent names of one zone.
     pub(crate) source: Option<LowerName>,
 }
 
@@ -125,7 +125,8 @@ impl Search<'_> {
         authority.is_some_and(|(_, apex)| apex.origin == self.apex.origin)
     }
 
-    /// Sets the name under which rate limiting counts the answer, unless the lookup has already followed a CNAME.
+    /// Sets the domain name that this DNS answer is counted under for rate limiting. Does nothing if the lookup has
+    /// already followed a CNAME.
     fn comes_from(&mut self, source: &LowerName) {
         if self.answer.answers.is_empty() {
             self.answer.source = Some(source.clone());
@@ -185,9 +186,9 @@ impl Search<'_> {
         true
     }
 
-    /// Whether resolvers can find an address for the name server in an NS record: its name is outside this zone, or has
-    /// an address in this zone. Otherwise the NS record is left out of answers, because some resolvers give up on a
-    /// server without an address. If no NS record is left, resolvers keep using those from the parent zone.
+    /// Whether resolvers can find an address for the name server in an NS record. They can if its name is outside this
+    /// zone, or has an address in this zone. Other NS records are left out of answers, because some resolvers give up
+    /// on a server without an address. If no NS record is left, resolvers keep using those from the parent zone.
     fn can_be_found(&self, server: &RData) -> bool {
         let RData::NS(host) = server else { return true };
         let host = LowerName::new(&host.0);

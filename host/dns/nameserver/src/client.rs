@@ -42,7 +42,8 @@ impl Client {
     /// query had no such option. `scope` is 0 if the answer is valid for everyone.
     pub(crate) fn echo(&self, scope: u8) -> Option<EdnsOption> {
         let mut subnet = self.subnet?;
-        // An IPv4-mapped IPv6 address has 96 more bits in front, which the scope must include.
+        // The scope is a prefix length in the EDNS client subnet option. For an IPv4-mapped IPv6 address, it must also
+        // count the 96 bits before the IPv4 part.
         let before = match subnet.addr() {
             address @ IpAddr::V6(_) if address.to_canonical().is_ipv4() => 96,
             _ => 0,

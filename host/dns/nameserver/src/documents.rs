@@ -6,8 +6,8 @@
 //! | `local-set/<zone>/<name>/<type>/<line>/<set>` | [`SetDocument`]: one record set |
 //! | `local-keys/<zone>` | [`portolan_dnssec::ZoneKeys`]: the keys of a signed zone |
 //!
-//! Every write of a record set also writes its zone in the same transaction, with a guard. So the
-//! zone's revision shows whether anything in the zone has changed, and every version has its own
+//! Every write of a record set also updates the zone's document, in the same conditional transaction. So the revision
+//! of that document shows whether anything in the zone has changed. Each version of the zone also gets its own SOA
 //! serial.
 
 use portolan_dns::{

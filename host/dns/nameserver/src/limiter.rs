@@ -33,8 +33,8 @@ pub(crate) enum Verdict {
 /// Limits the rate of answers.
 pub(crate) struct Limiter {
     options: RateOptions,
-    /// For each rate limit bucket, the time in microseconds at which its next answer would be due if answers were
-    /// evenly spaced at the allowed rate.
+    /// The state of each rate limit bucket, as a time in microseconds. It is when the bucket's next DNS answer would be
+    /// due, if answers were evenly spaced at the allowed rate.
     due: Box<[AtomicU64]>,
     limited: AtomicU32,
     seed: RandomState,

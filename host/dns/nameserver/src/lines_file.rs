@@ -1,8 +1,8 @@
 //! The lines files, which assign networks to lines. They are read at startup, and again whenever they change.
 //!
-//! If a file that assigns networks to lines is missing, empty or has an invalid row, its last valid version stays in
-//! force, also after a restart, because the cause may be an interrupted download. The valid rows of a faulty file are
-//! used only if there never was a valid version.
+//! A file may be missing, empty or have an invalid row, for example after an interrupted download. Its last valid
+//! version then stays in force, also after a restart. Only if there never was a valid version are the valid rows of the
+//! faulty file used.
 
 use std::cmp::Reverse;
 use std::fs::{self, File};

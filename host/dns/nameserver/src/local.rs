@@ -78,8 +78,8 @@ impl Local {
         Self { files, documents: Documents::new(member.clone(), Space::Steering), member, settings }
     }
 
-    /// Makes sure that the zone exists and matches the settings; writes only if something differs.
-    /// A zone is created the first time a binding uses it.
+    /// Makes sure that the DNS zone exists in the store and matches the settings. Writes only if something differs. A
+    /// zone is created when a provider binding (a configured DNS account) first uses it.
     async fn ensure(&self, zone: &ZoneName) -> Result<Stored<ZoneDocument>, Failed> {
         let authority = self.settings.authority(zone).map_err(Failed::Settings)?;
         until_settled(|| self.ensure_once(zone, &authority)).await
@@ -128,8 +128,9 @@ impl Local {
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, Failed> {
         let stored = self.ensure(zone).await?;
-        // A local read of the sets is safe: it is at least as new as the zone document that this member has just read.
-        // If it is newer, the zone has changed too, and the transaction's guard fails.
+        // It is safe to read the record sets from this member's own copy of the store. That copy is at least as new as
+        // the zone document read above. If it is newer, the zone document has changed too, so the transaction below
+        // fails.
         let before = self.current(zone, changes).await?;
         let mut after = before.clone();
         let outcomes: PerItem<Outcome> =
@@ -305,8 +306,8 @@ impl DnsProvider for Local {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        // If the zone does not exist, create it only when the whole zone is being read. A read of a single name skips
-        // this for speed, which is safe because it always comes after a read of the whole zone.
+        // Create a missing zone only on a read of the whole zone. A read of one name skips this step for speed. That is
+        // safe, because the whole zone is always read first.
         if name.is_none() {
             self.ensure(zone).await?;
         }

@@ -116,8 +116,8 @@ impl Node {
 
     /// The record sets that a client on the ISP line `line` sees.
     ///
-    /// For each record type, a client gets the sets of the most specific ISP line that contains the client and has any.
-    /// But no client sees a CNAME beside other records: if lines conflict, the more specific one wins.
+    /// For each record type, the client gets the sets of its most specific ISP line that has that type. A CNAME is
+    /// never returned beside other records. If two lines conflict in this way, the more specific line wins.
     fn seen(&self, line: &LineCode) -> Vec<ServedSet<'_>> {
         if !self.differs_by_line() {
             return self.sets().collect();
@@ -155,7 +155,7 @@ impl Node {
     }
 }
 
-/// The values of one type at one name, as one client sees them.
+/// The DNS records of one type at one domain name, as they are served to a particular client.
 pub(crate) struct View<'a> {
     rtype: RecordType,
     ttl: u32,

@@ -38,8 +38,8 @@ pub(crate) struct Responses {
     /// signatures were made.
     catalog: Weak<Catalog>,
     period: u32,
-    /// The cached responses, keyed by the query without its ID and EDNS options. If a response differs by line, the
-    /// line is appended to its key, and the key without a line maps to `None`.
+    /// The cached responses, keyed by the query without its ID and EDNS options. A response that depends on the
+    /// client's ISP line has that line appended to its key. The key without a line then maps to `None`.
     kept: HashMap<Box<[u8]>, Option<Arc<Prepared>>>,
     bytes: usize,
     key: Vec<u8>,

@@ -72,8 +72,8 @@ pub(crate) struct Reply {
     /// Whether the query has a valid DNS server cookie, which proves that the client's address is not spoofed.
     pub(crate) is_proven: bool,
     pub(crate) kind: Kind,
-    /// The name under which rate limiting counts this answer: the requested name, or else the wildcard, delegation or
-    /// zone that answers for many names alike.
+    /// The name under which rate limiting counts this DNS answer. Usually this is the requested name. If a wildcard,
+    /// delegation or zone gives the same answer for many names, its name is used instead.
     pub(crate) subject: LowerName,
     /// Whether clients on other ISP lines may get another answer.
     pub(crate) differs_by_line: bool,
@@ -92,7 +92,7 @@ pub(crate) struct Transfer {
 }
 
 impl Reply {
-    /// A response that counts as an error until it is filled.
+    /// Creates a DNS response. Its kind is `Kind::Error` until an answer is filled in.
     fn new(message: Message, longest: u16) -> Self {
         let name = message.queries.first().map(|it| LowerName::new(&it.name));
         Self {

@@ -1,4 +1,5 @@
-//! What a response needs besides the zones: the time, and the secrets for its cookie and its signatures.
+//! What the DNS server needs for a response besides the zones: the time, and the secrets for DNS cookies and
+//! signatures.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

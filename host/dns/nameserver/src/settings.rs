@@ -20,7 +20,8 @@ pub(crate) struct Settings {
     ns: Vec<String>,
     /// The contact for the zones: a mail address, or an RNAME as in the SOA.
     contact: Option<String>,
-    /// The codes of further ISP lines beyond the common ones, spelled as in the files that assign networks to lines.
+    /// The codes of extra ISP lines for the embedded DNS server, besides the common ones. Spell them as in the files
+    /// that assign networks to lines.
     pub(crate) lines: Vec<String>,
     /// The minimum serial of the zones. Set it when secondaries already have a later serial from another primary.
     pub(crate) serial: Option<u32>,

@@ -74,7 +74,7 @@ impl BindingKeys {
         keys.collect::<Result<_, _>>().map(Self)
     }
 
-    /// The keys that the secondary at this address may use.
+    /// The TSIG keys that the secondary name server at this address may use for zone transfers.
     pub(crate) fn at(&self, secondary: IpAddr) -> impl Iterator<Item = &Key> {
         let address = secondary.to_canonical();
         let usable = self.0.iter().filter(move |(_, networks)| {
@@ -113,9 +113,9 @@ impl KeySettings {
     }
 }
 
-/// A configured instance of the DNS provider `local` that has credentials, which hold TSIG secrets.
+/// A configured account of the built-in DNS provider `local`, with credentials that hold TSIG secrets.
 pub struct KeyedBinding {
-    /// The zones that are bound to this `local` provider.
+    /// The zones that are assigned to this account of `local`, the built-in DNS provider.
     pub zones: Vec<ZoneName>,
     /// The provider's configuration with its credentials decrypted. `None` if they cannot be decrypted; then nobody may
     /// transfer its zones.

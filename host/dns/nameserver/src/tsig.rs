@@ -99,7 +99,8 @@ pub(crate) fn over_tcp(shared: &Shared, packet: &[u8], client: IpAddr) -> Option
     Some(messages)
 }
 
-/// Writes the response to a datagram into `out`, or leaves it empty. Returns false if the request is not signed.
+/// Answers a UDP request that is signed with TSIG. Writes the response into `out`, which stays empty if there is none.
+/// Returns false if the request is not signed.
 pub(crate) fn over_udp(shared: &Shared, packet: &[u8], client: IpAddr, out: &mut Vec<u8>) -> bool {
     let Some(keyed) = Keyed::read(shared, packet) else {
         return false;

@@ -31,10 +31,9 @@ struct Open {
     is_overruled: bool,
 }
 
-/// Merges geolocation data sets into one table from addresses to ISP lines. Also returns, for each data set, how many
-/// of its networks the merged table puts wholly or partly on another line than the data set did. A network is not
-/// counted if it only moves to a sub-line (such as `CT` to `CT-gd`), or is overridden by a narrower network of the same
-/// data set.
+/// Merges geolocation data sets into one table from IP addresses to ISP lines. Also returns one count per data set: its
+/// networks that ended up wholly or partly on a different line. A move to a sub-line (such as `CT` to `CT-gd`) does not
+/// count. Neither does an override by a narrower network of the same data set.
 pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     let (mut lines, mut known) = (Vec::new(), HashMap::new());
     let mut numbers = Vec::new();

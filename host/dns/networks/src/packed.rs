@@ -1,9 +1,10 @@
 //! The compact form in which the IP networks of a geolocation data set are sent and stored: about five bytes for each.
 //!
 //! All numbers are varints: seven bits per byte, the lowest first. After the signature come the format, whether the
-//! list is inverted, the number of lines, and each line code with its length. Then, for IPv4 and for IPv6, come the
-//! number of ranges and the ranges in order. A range is four numbers: how many low bits it spans entirely; without
-//! those bits, its distance from the start of the previous range, and its length minus one; and the index of its line.
+//! list is inverted, the number of ISP lines, and each line code with its length. Then, for IPv4 and for IPv6, come the
+//! number of ranges and the ranges in order. A range is four numbers. The first is how many low address bits the range
+//! spans entirely. The second is its distance from the start of the previous range, and the third is its length minus
+//! one. Both omit those low bits. The fourth is the index of its line.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

@@ -20,7 +20,8 @@ use crate::{delegated, ip2region, mmdb};
 pub const MAX_FILE_BYTES: usize = 256 << 20;
 /// How many rows at the start of a text are examined to detect its format.
 const FIRST_ROWS: usize = 20;
-/// The column separators of tables. They are published with `|`, and spreadsheets save them with the others.
+/// The column separators accepted in a table of IP networks. The published tables use `|`, and spreadsheets save them
+/// with the others.
 const SEPARATORS: [char; 4] = ['|', '\t', ';', ','];
 
 /// A format in which data that assigns IP networks to ISP lines is published.

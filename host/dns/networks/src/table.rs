@@ -101,9 +101,8 @@ impl LineTable {
         lines.filter_map(|(line, examples)| (!examples.is_empty()).then_some(line))
     }
 
-    /// A sample client address for each line: the first of the line's stored examples for which `is_usable` returns
-    /// true. The sample for `default` is never a private address, because a private address gets the line of its
-    /// resolver.
+    /// Picks a sample client address for each ISP line: the first stored example that `is_usable` accepts. The sample
+    /// for `default` is never a private address, because private clients are assigned to their DNS resolver's line.
     pub fn clients(&self, is_usable: impl Fn(IpAddr) -> bool) -> BTreeMap<LineCode, IpAddr> {
         let lines = self.lines.iter().zip(&self.examples);
         let clients = lines.filter_map(|(line, examples)| {
@@ -151,8 +150,8 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
         let within = self.starts[block..].iter().take(BLOCK);
         let after = block + within.filter(|it| { it.first } <= client).count();
         let Start { first, line } = self.starts[after - 1];
-        // Compute the EDNS Client Subnet scope. The client lies in one address range of the table, and the scope is the
-        // shortest prefix of the client's address whose network stays within that range.
+        // Compute the EDNS Client Subnet scope: the size of the network for which this answer holds. It is the shortest
+        // prefix of the client's address that stays within the client's range in the table.
         let unused = 128 - 8 * size_of::<A>() as u32;
         let client: u128 = client.into();
         let telling = |other: u128| (client ^ other).leading_zeros() - unused + 1;

@@ -58,8 +58,7 @@ impl fmt::Display for ZoneCopy {
     }
 }
 
-/// A DNS provider that serves a zone, with the number that tells this provider's [`ZoneCopy`] from those of other
-/// providers in store keys.
+/// One of the DNS providers that serve a zone. Each has its own [`ZoneCopy`], which a number identifies in store keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
     pub binding: BindingName,
@@ -162,7 +161,8 @@ impl CopyIndex {
         serves.holders().map(active).collect()
     }
 
-    /// The per-provider copies of these zones: those at the given provider, or all if none is given.
+    /// Lists the copies of these zones. A zone has one copy at each DNS provider that serves it. If `provider` is
+    /// given, lists only the copies there.
     pub fn select<'a>(
         &self,
         zones: impl IntoIterator<Item = &'a ZoneName>,
@@ -231,8 +231,8 @@ impl SteeringStore {
         Ok(index.of(zone))
     }
 
-    /// Returns the provider that has this copy of a zone, and whether other providers serve the zone too. `None` if no
-    /// provider has the copy.
+    /// Each DNS provider of a zone has its own copy of it. Returns the provider that has `copy`, and whether the zone
+    /// has other providers too. `None` if no provider has the copy.
     pub async fn holder_of(
         &self,
         copy: &ZoneCopy,
@@ -243,8 +243,8 @@ impl SteeringStore {
         Ok(active.and_then(|it| Some((it.binding?, it.is_mirrored))))
     }
 
-    /// Checks that the zone has only one provider, as survivor mode (failover without a quorum) requires. Also adds a
-    /// rewrite of the zone's provider list to `txn`, so that a concurrent request to add a provider conflicts with it.
+    /// Checks that the zone has only one provider, as survivor mode (DNS failover without a quorum) requires. Also
+    /// makes `txn` rewrite the zone's provider list. A concurrent request to add a provider then conflicts with `txn`.
     pub async fn check_survivor_zone(
         &self,
         txn: Txn,

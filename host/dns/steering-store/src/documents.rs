@@ -129,7 +129,7 @@ pub struct BindingIdentity {
 /// The record sets that Portolan owns at one name. The old storage format 1 had one such document for the whole zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnedSets {
-    /// The provider binding through which the record sets were written.
+    /// The DNS provider account through which the record sets were written.
     #[serde(rename = "place")]
     pub origin: BindingIdentity,
     sets: Vec<OwnedSet>,
@@ -175,8 +175,8 @@ impl OwnedSets {
         names
     }
 
-    /// Returns the record sets that Portolan owns at the DNS provider `origin`. Sets that were written through another
-    /// provider are marked as doubtful, because this provider may not have them.
+    /// Returns the record sets that Portolan owns at the DNS provider `origin`. If they were written through a
+    /// different provider, their ownership is marked as uncertain, because `origin` may not have them.
     pub fn at(self, origin: &BindingIdentity) -> Ownership {
         let certain = self.origin == *origin;
         let sets = self.sets.into_iter().map(|set| {
@@ -186,8 +186,9 @@ impl OwnedSets {
         sets.collect()
     }
 
-    /// Records a change that a site made to a record set while the group had no quorum, so that Portolan still
-    /// recognises the set as its own. Ignores a change that did not start from the data that Portolan last wrote.
+    /// Updates the last written data of an owned record set after a site changed it without a Raft quorum. Portolan
+    /// then still recognises the set as its own. A change is ignored unless it started from the data that Portolan last
+    /// wrote.
     pub fn follow(&mut self, change: &HistoryEntry) {
         let set = self.sets.iter_mut().find(|set| set.key == change.key);
         if let Some(set) = set

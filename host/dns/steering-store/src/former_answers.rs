@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use portolan_dns::{RecordData, RecordKey};
 use serde::{Deserialize, Serialize};
 
-/// After a DNS record changes, resolvers may still cache its old value. This is how many old values are tracked
-/// individually, once for the records of services and once for other records.
+/// After a DNS record changes, resolvers may still cache its old value. At most this many old values are tracked
+/// individually. The limit applies separately to the records of services and to other records.
 const MAX_VALUES: usize = 256;
 
 /// Until when resolvers may still cache each former record value. Milliseconds since 1970.
@@ -19,8 +19,8 @@ pub struct FormerAnswers {
     /// For each value that was removed from a DNS record that belongs to no service: until when resolvers may still
     /// cache it.
     of_records: BTreeMap<String, u64>,
-    /// The time until which resolvers may still cache those removed DNS record values that are not tracked
-    /// individually. Only `MAX_VALUES` values are tracked individually.
+    /// Until when resolvers may still cache any of the untracked DNS record values that were removed. Only `MAX_VALUES`
+    /// removed values are tracked individually. This one time covers all the others.
     of_others: u64,
 }
 
@@ -45,7 +45,8 @@ impl FormerAnswers {
         }
     }
 
-    /// Adds the former answers in `other`, keeping the later expiry of each value.
+    /// Merges in the earlier DNS answers from `other`, which resolvers may still cache. If both have a value, the later
+    /// expiry wins.
     pub fn merge(&mut self, other: &Self) {
         for (values, is_of_service) in [(&other.of_services, true), (&other.of_records, false)] {
             for (value, until_ms) in values {
@@ -74,8 +75,9 @@ impl FormerAnswers {
         }
     }
 
-    /// Until when resolvers may still cache a value that was removed from a DNS record. The filter `counts` selects the
-    /// values; it gets the value, and whether it belonged to a service.
+    /// Returns the time until which resolvers may still cache values that were removed from DNS records. `counts`
+    /// decides which values to consider. Its arguments are a value and whether that value belonged to a service's
+    /// record.
     pub fn until_ms(&self, counts: impl Fn(&str, bool) -> bool) -> u64 {
         let steered = self.of_services.iter().filter(|it| counts(it.0, true));
         let fixed = self.of_records.iter().filter(|it| counts(it.0, false));

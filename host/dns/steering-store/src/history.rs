@@ -194,8 +194,9 @@ impl<'a> ZoneHistories<'a> {
         Ok(entries.into_iter().rev().collect())
     }
 
-    /// Returns the old record values of a zone that resolvers may still have cached. Besides the stored list of such
-    /// values it scans the history entries, because older releases and sites without a quorum do not update that list.
+    /// Returns the old record values of a zone that resolvers may still have cached. It reads the stored list of such
+    /// values, and also scans the zone's history. The scan is needed because older releases, and sites without a
+    /// quorum, do not update that list.
     pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
         let stored = self.store.load::<History>(&keys::history(zone), Stale).await?;
         let History { entries, mut former_answers } =

@@ -51,7 +51,7 @@ use crate::error::SteeringError;
 /// Declares the key prefix of each kind of document, and a function that builds the key of such a document.
 macro_rules! prefixes {
     ($($prefix:ident = $text:literal, $key:ident($name:ty);)*) => {$(
-        /// The prefix of one kind of document.
+        /// The common prefix of the store keys of one kind of document.
         pub const $prefix: &str = $text;
 
         /// The key of one document of a kind.

@@ -15,8 +15,8 @@ const MAX_ENTRIES: usize = 1_000;
 /// causes come before effects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergedActions {
-    /// The highest sequence number of all failover actions that sites took in the zone without a quorum and have
-    /// reported, including actions that were dropped from this list.
+    /// Sites report the DNS failover actions that they took in this zone without a Raft quorum. This is the highest
+    /// sequence number of any reported action, even one since dropped from `actions`.
     pub floor: u64,
     #[serde(rename = "deeds")]
     actions: BTreeSet<SurvivorAction>,

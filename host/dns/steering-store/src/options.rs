@@ -35,8 +35,8 @@ pub struct SteeringOptions {
     /// line.
     #[serde(deserialize_with = "crate::own_line::own_line")]
     pub line: Option<LineCode>,
-    /// How many members on an ISP line must agree on a health check result for it to override the voters' result for
-    /// that line's clients. The leader's setting applies.
+    /// How many members on an ISP line must agree on a health check result to override the Raft voters' result. The
+    /// override applies only to that line's clients. The leader's setting applies.
     pub min_observers: NonZeroUsize,
     /// How often a member detects the public addresses of its sites that use address detection. A site that stands for
     /// one of the member's uplinks is checked six times as often. Milliseconds.

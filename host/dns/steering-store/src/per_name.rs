@@ -11,8 +11,8 @@ use portolan_types::{Document, Revision};
 
 use super::keys;
 
-/// The size at which a batch of documents is split into another transaction. The store accepts several times as much,
-/// but other writers would have to wait. Bytes.
+/// Once a transaction holds this many bytes of documents, the rest go into another one. The store accepts several times
+/// as much, but other writers would have to wait.
 pub const BATCH_BYTES: usize = 1 << 20;
 
 /// A kind of document that is stored once for each name in a zone.
@@ -84,7 +84,7 @@ fn add<P: NameDocument>(txn: Txn, zone: &P::Zone, write: &NameWrite<P>) -> (Txn,
     }
 }
 
-/// Adds one document to a transaction.
+/// Adds the write of one domain name's document to a transaction.
 pub fn write<P: NameDocument>(txn: Txn, zone: &P::Zone, document: &NameWrite<P>) -> Txn {
     add(txn, zone, document).0
 }

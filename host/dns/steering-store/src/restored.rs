@@ -47,8 +47,8 @@ fn yielded(zone: &ZoneName) -> Message {
 }
 
 impl SteeringStore {
-    /// The revision of a zone's `RestoredZone` mark. `None` unless the zone comes from a backup and no operator has set
-    /// its mode since.
+    /// If the zone was restored from a backup, the store revision of its `RestoredZone` mark. `None` for other zones,
+    /// and once an operator has set the zone's mode.
     pub(crate) fn restored_at(&self, zone: &ZoneName) -> Option<Revision> {
         Some(self.member.modified(Space::Steering, &keys::restored(zone)))
             .filter(|it| *it != Revision::ZERO)

@@ -68,7 +68,7 @@ impl RecordTrouble {
     }
 }
 
-/// The state of a zone at one of its several providers.
+/// The state of a zone at one DNS provider, for a zone that has several providers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProviderStatus {
     /// The provider's name.
@@ -116,8 +116,9 @@ pub struct ZoneStatus {
     pub last_good_ms: Option<u64>,
     /// When the zone is next compared with the provider. Milliseconds since 1970.
     pub next_attempt_ms: Option<u64>,
-    /// The approximate interval at which the zone is read while nothing changes: `steering.interval_ms`, plus the time
-    /// that its last regular read waited for other zones and for the vendor's quota. Milliseconds.
+    /// The approximate time between reads of the zone while nothing changes, in milliseconds. It is
+    /// `steering.interval_ms` plus the time that the last regular read had to wait for other zones and the vendor's
+    /// quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_interval_ms: Option<u64>,
     /// The zone's state at each provider, if it has several. The other fields then hold the worst state, the oldest
@@ -205,8 +206,8 @@ impl ZoneStatus {
         active.binding.is_none() || active.binding == self.provider
     }
 
-    /// Replaces the listed problems of record sets at the domain names in `scope`. The list keeps at most `NAMED`
-    /// entries.
+    /// Updates the zone's list of record set problems. The entries for the domain names in `scope` are replaced with
+    /// `troubles`. The list keeps at most `NAMED` entries.
     pub fn name_troubles(&mut self, scope: &Scope, troubles: impl Iterator<Item = RecordTrouble>) {
         self.troubles.retain(|trouble| !scope.has(&trouble.key.name));
         let room = NAMED - self.troubles.len().min(NAMED);

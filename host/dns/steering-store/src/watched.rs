@@ -71,8 +71,8 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// Gives up Portolan's ownership of the record sets that are neither in the desired state nor replaced by something
-    /// in it, so that switching the zone to `manage` does not delete them.
+    /// Gives up Portolan's ownership of the record sets that are not in the desired state. Sets that a desired set
+    /// replaces are exempt. Switching the zone to `manage` then does not delete the released sets.
     async fn release_undeclared(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let (scope, current) = (&Scope::Zone, Consistency::Linearizable);
         let fixed = self.at_names::<DesiredSets>(zone, scope, current).await?;

@@ -45,7 +45,7 @@ pub struct CopyBinding {
 }
 
 impl CopyBinding {
-    /// The identity under which this provider appears in the stored lists of the record sets that Portolan owns.
+    /// The value that identifies this DNS provider in Portolan's stored lists of owned record sets.
     pub fn identity(&self) -> BindingIdentity {
         BindingIdentity {
             binding: self.name.clone(),
@@ -220,8 +220,8 @@ impl Connections {
         self.store.member.modified(Space::Steering, &key)
     }
 
-    /// The name and configuration revision of the DNS provider that serves `copy`. They identify the call queue to use
-    /// for reconciling the zone there.
+    /// `copy` is a zone as hosted at one DNS provider. Returns that provider's name and the revision of its
+    /// configuration. Together they identify the queue for calls to that provider.
     pub async fn queue_of(
         &self,
         copy: &ZoneCopy,

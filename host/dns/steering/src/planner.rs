@@ -63,20 +63,20 @@ pub(crate) struct Survey {
     pub(crate) desired: Vec<Desired>,
     /// The record sets that stay as they are, because their desired state is not known.
     pub(crate) kept: Vec<RecordKey>,
-    /// Maps the provider's own line codes in the keys of the planned record changes to Portolan's codes for nested ISP
-    /// lines, such as `CT-gd`.
+    /// Maps the DNS provider's line codes to Portolan's codes for nested ISP lines, such as `CT-gd`. The keys of the
+    /// planned record changes use the provider's codes.
     pub(crate) nested_lines: BTreeMap<LineCode, LineCode>,
     /// Whether any record set is desired.
     pub(crate) has_records: bool,
     /// Whether verification at the name servers is enabled for the provider.
     pub(crate) is_verified: bool,
     pub(crate) basis: Basis,
-    /// Which ISP lines the leader may move to another site, and until when. It restricts only lines that a site may
-    /// have taken over while it was cut off from the group.
+    /// The leader's time-limited permission to move ISP lines to other sites. A site that is cut off from the Raft
+    /// group may take over lines by itself. Only such lines need the permission.
     pub(crate) permit: MovePermit,
 }
 
-/// The services in these documents, each with the name of its records.
+/// Lists the DNS services in these documents. Each comes with the domain name at which it publishes its records.
 fn service_names(documents: &NameDocuments<ServicesAt>) -> Vec<(DomainName, ServiceName)> {
     let mut names = Vec::new();
     for (at, document) in documents.iter() {
@@ -116,7 +116,8 @@ pub struct Planner {
     pub(crate) connections: Arc<Connections>,
     /// Looks up the addresses of database cluster nodes, for services whose DNS records point to them.
     pub clusters: Arc<dyn Clusters>,
-    /// Tells which lines the leader must not move, because a site that is cut off from the group has taken them over.
+    /// The failover that runs without a Raft quorum. It reports the ISP lines that a site has taken over while cut off
+    /// from the group. The leader must not move those lines.
     pub(crate) survivor: Arc<SurvivorSupervisor>,
 }
 
@@ -196,9 +197,9 @@ impl Planner {
         let declared = index.still_declared(&composed.desired, &names);
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
-        // Record sets that Portolan wrote through the zone's previous provider are normally not deleted, because
-        // clients may still depend on them. The exception is a managed zone with several providers: when a provider is
-        // added back, the sets that were deleted at the other providers in its absence must be deleted there too.
+        // Normally keep the record sets that Portolan wrote through the zone's previous provider, because clients may
+        // still depend on them. The exception is a managed zone with several providers. A provider may be removed from
+        // such a zone and added back. Sets that were deleted in the meantime must then be deleted there too.
         if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }
@@ -242,7 +243,7 @@ impl Planner {
     }
 
     /// Loads the desired records and services for the domain names in `scope`. `held` is the zone's provider
-    /// configuration; everything loaded is at least as new as it.
+    /// configuration. The loaded data is at least as recent as `held`.
     pub(crate) async fn compose(
         &self,
         zone: &ZoneName,
@@ -299,8 +300,9 @@ impl Planner {
         Ok(())
     }
 
-    /// Loads the services at these names, with what determines their records: the sites that serve their ISP lines, and
-    /// the cluster nodes that they follow. The revisions of the loaded documents are added to `read`.
+    /// Loads the DNS services at these domain names, with the inputs for their records. The inputs are the sites that
+    /// serve each ISP line, and the database nodes that the records point to. The revisions of the loaded documents are
+    /// added to `read`.
     async fn served_at(
         &self,
         names: &[(DomainName, ServiceName)],

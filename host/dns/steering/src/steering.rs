@@ -55,11 +55,11 @@ pub struct Steering {
     meter: Arc<Meter>,
 }
 
-/// The interfaces through which steering reaches the outside world.
+/// The interfaces through which DNS steering reaches DNS providers, database clusters and other outside systems.
 pub struct Ports {
-    /// Connects provider bindings to their DNS services.
+    /// Creates the connection to each configured DNS provider account.
     pub providers: Arc<dyn Providers>,
-    /// Makes the group trust a plugin when a DNS provider or a service starts to use it.
+    /// Marks a plugin as trusted by the Raft group when a DNS provider or a service first uses it.
     pub adopter: Adopter,
     /// Sharded clusters, whose nodes services can follow.
     pub clusters: Arc<dyn Clusters>,
@@ -200,7 +200,7 @@ impl Steering {
         );
     }
 
-    /// Does the leader's work until `term` ends, and then forgets what only a leader knows.
+    /// Runs the leader's DNS steering tasks until `term` ends. Then clears the state that only a leader keeps.
     async fn lead(self: Arc<Self>, term: CancellationToken, worker: Worker) {
         let (health, zones) = (worker.part("health"), worker.part("zones"));
         let copies = LineCopies {
@@ -213,8 +213,8 @@ impl Steering {
         let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
-        // `worker` was needed only to create the subtasks' handles for status reporting. Drop it, because this function
-        // reports no status of its own.
+        // `worker` only served to give each subtask a handle for reporting its status. This function has no status of
+        // its own to report, so drop `worker`.
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,

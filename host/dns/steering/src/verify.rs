@@ -135,7 +135,7 @@ impl ZoneVerifier {
         names.into_iter().flat_map(name).collect()
     }
 
-    /// Computes the desired record sets of a zone copy, without reading the provider.
+    /// Computes the desired record sets of one zone at one DNS provider, without reading from that provider.
     async fn composition(
         &self,
         copy: &ZoneCopy,

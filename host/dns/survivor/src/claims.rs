@@ -10,37 +10,38 @@ use crate::plan::{LineKey, SiteName};
 use crate::sightings::Presence;
 use crate::value::ClaimSummary;
 
-/// How far this member has got in acquiring, or giving up, the exclusive right to serve a DNS line while there is no
-/// quorum.
+/// Without a quorum, a member needs an exclusive right to serve an ISP line in DNS. This says how far this member has
+/// got in acquiring that right, or in giving it up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnClaim {
     /// The group has no quorum, and this member has asked to take over the DNS line by saying so in its heartbeat TXT
     /// record. It has not won the line yet.
     Wanting {
-        /// The time from which every read of the zone shows that this member wants to serve the DNS line. `None` while
-        /// the TXT record that says so may not have reached the zone.
+        /// This member asks to serve the DNS line by writing a TXT record. From this time on, every read of the zone
+        /// includes that record. `None` while the record may not have reached the zone.
         shown_ms: Option<u64>,
     },
-    /// This member has the exclusive right to serve the line: it has read its request back from the zone, and no other
-    /// site asked for the line.
+    /// This member has the exclusive right to serve the ISP line. It asked for the line in its heartbeat TXT record,
+    /// and has read that record back from the DNS zone. No other site asked for the line.
     Holding,
     /// This member is giving up serving the DNS line, and waits until its own writes to the zone have taken effect.
     Leaving,
 }
 
-/// What another site's heartbeat TXT record says about a line: that the site wants it, or that it has taken it.
+/// Another site's interest in an ISP line during failover without a quorum: it wants to serve the line, or has taken it
+/// over. Sites announce this in their heartbeat TXT records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Claim {
     Want,
     Hold,
-    /// The other site wants or has taken some DNS line, but it is not known which: its heartbeat refers to lines by
-    /// their positions in a different configuration.
+    /// The other site wants or has taken a DNS line, but this member cannot tell which. That site's heartbeat TXT
+    /// record names lines by their position in its configuration, which differs from this member's.
     Unreadable,
 }
 
-/// Decides between sites that want to serve the same DNS line; the smaller value wins. The site with the newer
-/// configuration wins, then the one that comes first in the line's order of sites, then the one whose name sorts first.
-/// All sites compute the same result.
+/// The sort key that decides between sites that want to serve the same ISP line. The smaller key wins. A newer
+/// configuration comes first, then an earlier place in the line's list of sites, then the site's name. All sites
+/// compute the same result.
 type Precedence<'a> = (Reverse<u64>, usize, &'a SiteName);
 
 impl Survivor {
@@ -58,7 +59,8 @@ impl Survivor {
         }
     }
 
-    /// After each read of the zone, decides which DNS lines this member asks for, takes and gives up.
+    /// Decides which ISP lines this member requests, takes over or gives up while the Raft group has no quorum. Runs
+    /// after each read of the DNS zone.
     pub(super) fn reconsider(&mut self, asked_ms: u64, now_ms: u64) {
         if self.quorum.stands() {
             return;
@@ -100,8 +102,8 @@ impl Survivor {
         able && cool && in_turn && given && self.has_reason(at, rank)
     }
 
-    /// Whether the health of the sites justifies that this member serves the DNS line, regardless of whether other
-    /// sites want it too.
+    /// Whether this member should serve the ISP line, judged only by the health of the sites. It does not matter here
+    /// whether other sites want the line too.
     fn has_reason(&self, at: usize, rank: usize) -> bool {
         let others_decide = self.group_is_seen() && !self.flaws.has(Flaw::IgnoresTheGroup);
         if others_decide || self.health(&self.me, at) != OwnVerdict::Up {
@@ -137,9 +139,9 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// Whether the site that a DNS line's record points to no longer blocks a takeover of the line, because that site
-    /// is dead or has released the line. Always true if the record points to this member's site or to the line's
-    /// regular site, because this check concerns only other sites.
+    /// Whether the site that an ISP line's DNS record points to is dead or has released the line. It then no longer
+    /// blocks a takeover. Always true if that site is this member's own or the line's home site, because only other
+    /// sites are checked here.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -153,9 +155,9 @@ impl Survivor {
         }
     }
 
-    /// Whether this member has waited long enough to ask to take over a dead site's DNS line. It waits two extra
-    /// heartbeat intervals for each live site that precedes its own site in the line's takeover order. It does not wait
-    /// for those sites forever, because they may see no failure or be unable to serve.
+    /// Whether this member has waited long enough to request a dead site's DNS line. Sites take over in a fixed order.
+    /// This member waits two extra heartbeat intervals for each live site ahead of its own. The wait is limited,
+    /// because those sites may see no failure or be unable to serve.
     fn is_its_turn(&self, at: usize, rank: usize) -> bool {
         let rule = &self.plan.lines[at];
         let before = rule.takers.iter().take(rank - 1);
@@ -194,8 +196,8 @@ impl Survivor {
         let home = &self.plan.lines[at].home;
         let home_asks = self.presence(home).is_live() && self.claim_of(home, at).is_some();
         let ill = self.health(&self.me, at) == OwnVerdict::Down;
-        // Stop serving the DNS line if a higher-ranked site has also taken it over. Two sites can both take a line only
-        // if the assumptions of the protocol for failover without a quorum were violated.
+        // Stop serving the ISP line if a higher-ranked site has taken it over too. The protocol for failover without a
+        // quorum prevents this, unless its assumptions were violated.
         let mine = self.precedence(at, &self.me);
         let beaten = self
             .rivals(at)
@@ -257,8 +259,8 @@ impl Survivor {
         (Reverse(revision), rank, site)
     }
 
-    /// Whether a live site's heartbeat TXT record says that it has a quorum. If so, the Raft group assigns the lines,
-    /// and this member must not take any.
+    /// Whether another live site reports in its heartbeat TXT record that it has a Raft quorum. If so, the Raft group
+    /// assigns the ISP lines to sites, and this member must not take any over.
     fn group_is_seen(&self) -> bool {
         let mut living = self.others().filter(|site| self.presence(site).is_live());
         living.any(|site| self.sightings.value(site).is_some_and(|it| it.summary.group))
@@ -276,8 +278,8 @@ impl Survivor {
         })
     }
 
-    /// For each DNS line that this member has asked to take over, notes when other sites can see the request: the time
-    /// it was written to the zone, plus the provider's read delay.
+    /// This member requests ISP lines in its heartbeat TXT record. For each request, notes from when other sites can
+    /// see it. That is when it was written to the zone, plus the provider's read delay.
     pub(super) fn claims_stand(&mut self) {
         let settle = self.plan.timing.settle;
         let mut first = None;
@@ -293,8 +295,8 @@ impl Survivor {
         }
     }
 
-    /// Marks this member's requests to take over DNS lines as not yet visible to other sites. Called when the heartbeat
-    /// TXT record that carried those requests is no longer in the zone.
+    /// Records that other sites can no longer see this member's requests to take over DNS lines. The requests are
+    /// published in this site's heartbeat TXT record. This is called when that record is no longer in the zone.
     pub(super) fn claims_are_hidden(&mut self) {
         for claim in self.claims.values_mut() {
             if let OwnClaim::Wanting { shown_ms } = claim {
@@ -303,8 +305,8 @@ impl Survivor {
         }
     }
 
-    /// If this member's lease has expired, drops all DNS lines that the member has requested or taken over. The lease
-    /// expires when the member fails to renew its heartbeat or to read the zone in time.
+    /// Gives up all DNS lines that this member has requested or taken over from other sites, if its lease has expired.
+    /// The lease expires when the member is late in renewing its heartbeat TXT record or in reading the zone.
     pub(super) fn lapse(&mut self, now_ms: u64) {
         let counts = |claim: &OwnClaim| !matches!(claim, OwnClaim::Wanting { .. });
         let since = self.own_value.acknowledged_ms().is_some();
@@ -322,8 +324,8 @@ impl Survivor {
         }
     }
 
-    /// Completes the release of DNS lines: removes this member's claims on the lines that it is giving up, so that
-    /// other sites can take them. Waits until none of its record changes is still in flight.
+    /// Finishes giving up the DNS lines that this member took over without a quorum, so that other sites can take them.
+    /// Does so only once none of this member's record changes is still in flight.
     pub(super) fn let_go(&mut self, now_ms: u64) {
         if self.quorum.stands() {
             self.give_all_up();
@@ -367,8 +369,8 @@ impl Survivor {
         }
     }
 
-    /// The earliest time from which another site's silence counts towards declaring it dead. It is 0 while there is a
-    /// quorum, and otherwise the time of the quorum's loss plus the configured delay.
+    /// The earliest time from which another site's missing heartbeats count towards declaring that site dead. It is 0
+    /// while Raft has a quorum. Otherwise it is the time when the quorum was lost, plus the configured delay.
     fn acts_from_ms(&self) -> u64 {
         match self.quorum.stands() {
             true => 0,

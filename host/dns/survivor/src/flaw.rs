@@ -10,8 +10,8 @@ pub(crate) enum Flaw {
     /// A deliberate mistake: a member takes DNS lines from a site whose service is down, even if the site still renews
     /// its heartbeat TXT record.
     TrustsChecksAlone,
-    /// A deliberate mistake: a member takes DNS lines from a site whose heartbeat TXT record is stale, even if this
-    /// member's checks find its service up.
+    /// A deliberate bug that the simulation must catch. A member takes DNS lines from any site whose heartbeat TXT
+    /// record is stale. It does so even if its own health checks find that site's service up.
     TrustsValuesAlone,
     /// A deliberate bug that the simulation must catch: a member trusts the timestamp in another site's heartbeat
     /// instead of its own clock.
@@ -33,7 +33,8 @@ pub(crate) enum Flaw {
     /// A deliberate mistake: a member writes to the zone immediately after its start, or while an earlier write is in
     /// flight.
     WritesWithoutWaiting,
-    /// A deliberate mistake: a member takes DNS lines over on its own, although other members have a quorum.
+    /// A bug that tests inject on purpose: a member takes over ISP lines on its own, although other members have a
+    /// quorum.
     IgnoresTheGroup,
 }
 

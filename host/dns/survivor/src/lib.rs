@@ -45,16 +45,16 @@
 //! ignored, and the site's last accepted heartbeat remains valid. A heartbeat's age is measured by the reader's own
 //! clock, between its own reads.
 //!
-//! The sequence numbers of heartbeats are Lamport clocks: each is higher than all that its writer has read from anyone.
-//! At its start, a member continues from the highest number in its state file, in the group's history of failovers
-//! without a quorum or in the zone. So it recovers its number even if its disk is lost.
+//! The sequence numbers of heartbeats are Lamport clocks. Each is higher than every number that its writer has read
+//! from any site. A starting member continues from the highest number in three places: its state file, the zone, and
+//! the group's history of failovers without a quorum. So it recovers its number even if its disk is lost.
 //!
 //! # Why two sites never hold one line
 //!
-//! The protocol assumes that: (a) a provider call takes effect within the time `flight` after it was sent, or never,
-//! however often it is duplicated on its way; (b) a read that is requested the time `settle` after a change shows that
-//! change; (c) every clock's rate is within a fifth of true time; (d) the signing key is secret, and nobody keeps
-//! deleting heartbeats faster than they are renewed; (e) one member writes per site.
+//! The protocol makes five assumptions. (a) A provider call takes effect within the time `flight` after it was sent, or
+//! never. This holds even if it is duplicated on its way. (b) A read shows a change if it is requested at least the
+//! time `settle` after that change. (c) Every clock's rate is within a fifth of true time. (d) The signing key is
+//! secret, and nobody keeps deleting heartbeats faster than they are renewed. (e) One member writes per site.
 //!
 //! *A site's request to serve a DNS line stays in its heartbeat record until the site withdraws it.* A member has one
 //! write in flight at a time, and sends the next only when the last can no longer take effect. So an older heartbeat

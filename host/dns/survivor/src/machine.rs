@@ -24,8 +24,8 @@ pub struct Survivor {
     /// A new configuration of sites and DNS lines that is waiting to replace `plan`. It is applied once there is a
     /// quorum and this member neither requests nor holds any line.
     pub(super) next_plan: Option<Arc<ProtocolPlan>>,
-    /// A fingerprint of the configured lines. Heartbeats carry it, so that a site notices when another numbers the
-    /// lines differently.
+    /// A fingerprint of the configured DNS lines. Heartbeats refer to lines by number, and carry this fingerprint. A
+    /// site can then tell if another site numbers the lines differently.
     pub(super) plan_mark: u32,
     pub(super) me: SiteName,
     pub(super) key: ClusterKey,
@@ -53,15 +53,16 @@ pub struct Survivor {
     /// provider.
     pub(super) point_quiet_ms: u64,
     pub(super) point_shown_ms: u64,
-    /// When other sites can first read this member's announcement that it has a quorum (the heartbeat flag `group`). A
-    /// site that sees the flag stops its takeovers.
+    /// The time from which other sites can see the flag `group` in this member's heartbeat. The flag says that this
+    /// member has a Raft quorum. A site that sees it stops taking over ISP lines.
     pub(super) group_shown_ms: Option<u64>,
     /// This member's recent heartbeats, as pairs of the time when the write was confirmed and the sequence number.
     /// Cleared when this member's regular reading of the zone is interrupted.
     pub(super) shown: VecDeque<(u64, u64)>,
     /// The earliest time for the next attempt to remove this member's heartbeat TXT record.
     pub(super) withdraw_ms: u64,
-    /// When a heartbeat TXT record from another writer under this site's name was last seen.
+    /// Each site publishes a heartbeat TXT record in the zone. This is when this member last saw one that someone else
+    /// had written under its own site's name.
     pub(super) twin_ms: Option<u64>,
     /// The DNS lines that this member tried to take over without learning whether the record change succeeded. The
     /// value is the site that the record pointed to before the attempt.
@@ -92,14 +93,14 @@ pub struct SurvivorStatus {
     pub held: Vec<LineKey>,
     /// The DNS lines that this member has asked to serve, but has not won yet.
     pub wanted: Vec<LineKey>,
-    /// Whether another writer uses this site's name: two members are configured as the same site. Neither takes a DNS
-    /// line over.
+    /// Whether another member also writes heartbeats under this site's name. That happens when two members are
+    /// configured as the same site. Neither of them then takes over a DNS line.
     pub twin: bool,
 }
 
 impl Survivor {
-    /// Creates the state machine of a member that has just started and knows of no quorum yet. `tag` must be random.
-    /// `memory` is what the last [`Order::Remember`] contained.
+    /// Creates the state machine of a member that has just started and knows of no quorum yet. `tag` goes into its
+    /// heartbeat TXT records and must be random. `memory` is the state that the last [`Order::Remember`] saved.
     pub fn new(
         plan: Arc<ProtocolPlan>,
         me: SiteName,
@@ -197,9 +198,9 @@ impl Survivor {
         self.claims.get(&at) == Some(&OwnClaim::Holding) && self.lease_runs(now_ms)
     }
 
-    /// Whether this member has no objection to the leader moving a DNS line to another site. That requires that it has
-    /// a quorum, has no takeover of that line requested or in force, has no write in flight that concerns lines, and
-    /// has told the group which lines it moved without a quorum.
+    /// Whether this member lets the leader move a DNS line to another site. Four conditions must hold. This member has
+    /// a quorum. It neither requests nor holds a takeover of that line. It has no write in flight that concerns lines.
+    /// It has told the group which lines it moved without a quorum.
     pub fn is_free(&self, line: &LineKey, now_ms: u64) -> bool {
         let claimed = self.plan.position(line).is_some_and(|at| self.claims.contains_key(&at));
         let former_life_is_over = now_ms >= self.started_ms + self.plan.timing.flight;
@@ -207,16 +208,16 @@ impl Survivor {
         self.quorum.stands() && !claimed && is_done && !self.has_unmerged_moves(now_ms)
     }
 
-    /// Whether this member moved DNS lines during a loss of quorum and has yet to report that to the leader. The leader
-    /// waits for the report, or it would mistake the changed records for outside edits. Turns false after a time limit,
-    /// so that failover is not blocked.
+    /// Whether this member moved ISP lines while it had no Raft quorum, and has not told the leader yet. The leader
+    /// waits for that report. Otherwise it would mistake the changed DNS records for outside edits. Turns false after a
+    /// time limit, so that failover is not blocked.
     fn has_unmerged_moves(&self, now_ms: u64) -> bool {
         let moved = self.actions.iter().any(SurvivorAction::is_move) || !self.unsure.is_empty();
         moved && now_ms < self.quorum_ms + self.plan.timing.patience()
     }
 
-    /// Whether the leader may change this DNS line's records now. The leader calls this before each write. True if the
-    /// quorum has lasted a while, and no site's heartbeat TXT record claims the line.
+    /// Whether the Raft leader may change this DNS line's records now. The leader calls this before each write. True if
+    /// the quorum has lasted a while, and no site's heartbeat TXT record says that the site holds or wants the line.
     pub fn group_may_move(&self, line: &LineKey, now_ms: u64) -> bool {
         if !self.quorum.stands() {
             return false;
@@ -297,9 +298,9 @@ impl Survivor {
         self.take_own_value(asked_ms, now_ms, &zone);
         self.sightings.interrupt_after_gap(2 * times.interval, now_ms);
         if self.quorum == Quorum::Lost && !self.writes_arrive(now_ms) {
-            // This member's own writes to the zone are failing, so restart the timers that measure how long other sites
-            // have not renewed their heartbeats. The DNS provider may be down, in which case the missing heartbeats
-            // prove nothing.
+            // This member's own writes to the zone are failing, so the DNS provider may be down. Missing heartbeats
+            // from other sites then prove nothing. Restart the timers that measure how long those heartbeats have been
+            // missing.
             self.sightings.interrupt();
         }
         if !self.sightings.is_watching() {
@@ -324,9 +325,9 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence number that another site must quote in its heartbeat to prove that the heartbeat is recent. It is
-    /// the number of this member's newest heartbeat that is at least three intervals old, because every live site has
-    /// had time to read a heartbeat of that age.
+    /// Each site's heartbeat quotes the sequence numbers that it has read from other sites. This returns the number
+    /// that another site must quote to prove that its heartbeat is recent. It comes from this member's newest heartbeat
+    /// that is at least three intervals old. Every live site has had time to read that one.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;
@@ -478,7 +479,8 @@ impl Survivor {
         }
     }
 
-    /// Whether this member's last change of address records can no longer take effect at the provider.
+    /// Whether no change of address records by this member is still in flight. If so, none of its earlier changes can
+    /// take effect late at the DNS provider.
     pub(super) fn lines_are_quiet(&self, now_ms: u64) -> bool {
         self.pointing.is_none() && now_ms >= self.point_quiet_ms
     }
@@ -486,8 +488,9 @@ impl Survivor {
     pub(super) fn lease_runs(&self, now_ms: u64) -> bool {
         let until = self.own_value.lease_until_ms(&self.plan.timing);
         let asked = self.sightings.asked_ms.unwrap_or(0);
-        // This member's lease on the DNS lines that it took over also ends if it has not read the zone for two
-        // intervals. Without reads, it would miss another site's request to get a line back.
+        // This member holds a lease on the DNS lines that it has taken over. The lease also ends if the member has not
+        // read the zone for two heartbeat intervals. Without those reads, it would miss another site's request to get a
+        // line back.
         let reads = now_ms <= asked + 2 * self.plan.timing.interval;
         reads && until.is_some_and(|until| now_ms < until)
     }

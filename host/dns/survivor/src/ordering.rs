@@ -106,7 +106,7 @@ impl Survivor {
         orders.push(Order::Point { id, lines, not_after_ms });
     }
 
-    /// The latest time at which this site may send a record change to the DNS provider, so that the change takes effect
+    /// The latest time at which this site may send a record change to the DNS provider. The change must take effect
     /// before another site can take over the ISP line.
     fn may_send_until(&self, now_ms: u64) -> u64 {
         let times = &self.plan.timing;

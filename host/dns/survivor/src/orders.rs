@@ -67,8 +67,9 @@ pub enum RecordOwner {
 /// A zone, as the provider returned it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZoneReading {
-    /// All TXT values under each site's name ([`ProtocolPlan::value_name`](crate::ProtocolPlan::value_name)), as plain
-    /// text without quotes. Sites that have none may be left out.
+    /// The heartbeat TXT values found at each site's domain name
+    /// ([`ProtocolPlan::value_name`](crate::ProtocolPlan::value_name)), as plain text without quotes. Sites that have
+    /// none may be left out.
     pub values: BTreeMap<SiteName, Vec<String>>,
     /// The site that each DNS line's address record points to.
     pub owners: BTreeMap<LineKey, RecordOwner>,
@@ -100,8 +101,8 @@ pub enum Input {
     Read(CallId, Option<ZoneReading>),
     /// The answer to [`Order::Publish`], [`Order::Withdraw`] or [`Order::Point`].
     Answered(CallId, CallResult),
-    /// Confirms that the Raft group has stored these actions, which this member took during a loss of quorum and
-    /// reported with [`Order::HandBack`].
+    /// Confirms that the Raft group has stored these actions. This member took them while there was no quorum, and
+    /// later reported them with [`Order::HandBack`].
     Merged(Vec<SurvivorAction>),
 }
 
@@ -152,9 +153,9 @@ pub enum Order {
         /// DNS lines over.
         not_after_ms: u64,
     },
-    /// Tells the caller to merge these actions, which this member took without a quorum, into the group's history, and
-    /// then to send [`Input::Merged`]. It is issued once there is a quorum again and none of this member's writes is in
-    /// flight.
+    /// Hands over the DNS failover actions that this member took without a quorum. The caller must merge them into the
+    /// group's history, and then send [`Input::Merged`]. Issued once the quorum is back and none of this member's
+    /// writes is in flight.
     HandBack(Vec<SurvivorAction>),
 }
 
@@ -201,11 +202,11 @@ impl SurvivorAction {
 pub enum SurvivorActionKind {
     /// The site announced in the zone that it wants to serve the DNS line.
     Claimed,
-    /// The site withdrew its request to serve the DNS line, because a higher-ranked site also asked for the line or
-    /// because the takeover was no longer needed.
+    /// The site withdrew its request to serve the DNS line. Either a higher-ranked site also asked for the line, or the
+    /// takeover was no longer needed.
     Withdrew,
-    /// The site won the exclusive right to serve the line: it read its request back from the zone, and no other site
-    /// had asked for the line.
+    /// The site won the exclusive right to serve the ISP line. It asked for the line in its heartbeat TXT record, and
+    /// read that record back from the DNS zone. No other site had asked for the line.
     Held,
     /// The site pointed the DNS line's record to itself.
     Pointed {
@@ -219,6 +220,6 @@ pub enum SurvivorActionKind {
     Lapsed,
 }
 
-/// The most actions taken without a quorum that a member keeps for reporting to the group. Later actions are dropped,
-/// and are missing from the history.
+/// The most failover actions that a member remembers from a loss of quorum, to report them to the group afterwards.
+/// Further actions are dropped, and are missing from the history.
 pub(crate) const MAX_ACTIONS: usize = 500;

@@ -17,8 +17,9 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// The latest time at which the DNS provider could still apply this call: the latest time it can have been sent,
-    /// plus the maximum latency. `now_ms` is when its answer arrived or the wait for it ended.
+    /// The latest time at which the DNS provider could still apply this write of the site's heartbeat TXT record. It is
+    /// the latest possible send time plus the maximum latency. `now_ms` is when the answer arrived, or the wait for it
+    /// ended.
     pub(crate) fn quiet_ms(&self, times: &Times, now_ms: u64) -> u64 {
         let sent_ms = now_ms.min(self.ordered_ms + times.send_window);
         sent_ms + times.flight
@@ -64,7 +65,7 @@ impl OwnValue {
         Self { seq, ..Self::default() }
     }
 
-    /// Whether no earlier write of this member's heartbeat TXT record can still take effect.
+    /// Whether all of this member's writes of its heartbeat TXT record are over, so that none can still take effect.
     pub(crate) fn is_quiet(&self, now_ms: u64) -> bool {
         self.call.is_none() && now_ms >= self.quiet_ms
     }
@@ -100,7 +101,8 @@ impl OwnValue {
         self.again = false;
     }
 
-    /// Handles the result of a call to the DNS provider, if `id` is that of the heartbeat write in flight.
+    /// Handles the DNS provider's answer to the pending write of this site's heartbeat record. Ignores the answer if
+    /// `id` belongs to another call.
     pub(crate) fn answered(&mut self, times: &Times, now_ms: u64, id: CallId, answer: CallResult) {
         let Some(call) = self.call.take_if(|call| call.id == id) else {
             return;
@@ -129,8 +131,9 @@ impl OwnValue {
         }
     }
 
-    /// Compares this member's last heartbeat with the TXT values that a read shows under its site's name. Returns
-    /// `true` if the heartbeat was in the zone and has disappeared, so that other sites may never have seen it.
+    /// Checks whether the DNS zone still has this member's last heartbeat, a TXT value under its site's name. `shown`
+    /// is the value just read from the zone. Returns `true` if the heartbeat was there and has disappeared. Other sites
+    /// may then never have seen it.
     pub(crate) fn read_back(
         &mut self,
         times: &Times,
@@ -162,8 +165,8 @@ impl OwnValue {
         must_show
     }
 
-    /// The time at which this member's last heartbeat was confirmed to be in the zone. `None` if it is not confirmed
-    /// yet, or if the predicate `enough` returns false for the DNS lines that the heartbeat requests or holds.
+    /// When this member's last heartbeat TXT record was confirmed to be in the zone. `None` if it is not confirmed yet.
+    /// Also `None` if `enough` returns false for the DNS lines that the heartbeat requests or holds.
     pub(crate) fn stands_ms(&self, enough: impl Fn(&ClaimSummary) -> bool) -> Option<u64> {
         let written = self.written.as_ref()?;
         written.stands_ms.filter(|_| enough(&written.summary))
@@ -174,9 +177,8 @@ impl OwnValue {
         self.acknowledged_ms
     }
 
-    /// Whether this member's last heartbeat has a much lower sequence number than the highest that the member has since
-    /// read in the zone. This happens after the loss of its state file. Other sites may then ignore the heartbeat as a
-    /// replay.
+    /// Whether this member's last heartbeat has a much lower sequence number than one that it has since read in the DNS
+    /// zone. This happens after the member loses its state file. Other sites may then ignore the heartbeat as a replay.
     pub(crate) fn is_behind(&self) -> bool {
         let written = self.written.as_ref();
         written.is_some_and(|written| written.seq + FAR_BEHIND < self.seq)
@@ -197,8 +199,8 @@ impl OwnValue {
         self.written.as_ref().map(|written| written.ordered_ms)
     }
 
-    /// The time until which no other site can consider this member dead, given its last heartbeat. `None` before its
-    /// first heartbeat TXT record is in the zone.
+    /// The time until which this member's last heartbeat keeps other sites from considering it dead. Heartbeats are TXT
+    /// records in the zone. `None` until the first one is written.
     pub(crate) fn lease_until_ms(&self, times: &Times) -> Option<u64> {
         self.acknowledged_ms.map(|ordered| ordered + times.lease)
     }

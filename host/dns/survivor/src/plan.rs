@@ -116,8 +116,8 @@ pub struct Timing {
     pub quorum_delay: Duration,
     /// How long after a change the provider may still return the old state ([`portolan_dns::Caps::settle`]).
     pub settle: Duration,
-    /// How long a change may still take effect after it was sent, whatever result its caller got: the deadline of a
-    /// call, plus the time for which the provider may queue it.
+    /// How long after it was sent a DNS record change may still take effect, even if the call reported a failure. It is
+    /// the call's deadline plus the time for which the provider may queue the change.
     pub flight: Duration,
 }
 
@@ -170,8 +170,8 @@ pub struct ProtocolPlan {
     pub zone: ZoneName,
     /// The revision of the configuration that these rules for failover without a quorum were made from.
     pub revision: u64,
-    /// The highest sequence number ([`crate::SurvivorAction::seq`]) among the actions that sites took without a quorum
-    /// and that the group's history already includes. Later actions get higher numbers.
+    /// Sites number the DNS failover actions that they take without a quorum ([`crate::SurvivorAction::seq`]). This is
+    /// the highest number that the Raft group has recorded so far. Later actions get higher numbers.
     pub floor: u64,
     /// The failover rule of each line, sorted by key. Heartbeats refer to a line by its position in this list.
     pub(crate) lines: Vec<LineRule>,
@@ -249,8 +249,8 @@ impl ProtocolPlan {
         self.lines.binary_search_by(|rule| rule.key.cmp(line)).ok()
     }
 
-    /// A text that differs between two failover configurations if their DNS lines, or the sites of those lines, differ.
-    /// Heartbeats refer to lines by their positions in the configuration.
+    /// A text that identifies the DNS lines of this failover configuration and the sites of each line. It is needed
+    /// because heartbeats refer to lines only by their positions in the configuration.
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for rule in &self.lines {
@@ -282,8 +282,8 @@ pub(crate) struct Times {
     /// The time limit for sending a request to the DNS provider, in milliseconds, counted from when the state machine
     /// ordered the request.
     pub(crate) send_window: u64,
-    /// How long this member may keep serving its DNS lines on the strength of one heartbeat TXT record, counted from
-    /// when it requested the write of that record. See the crate's documentation.
+    /// How long one heartbeat TXT record entitles this member to keep serving its DNS lines without a quorum. The time
+    /// counts from when the member requested the write of that record. See the crate's documentation.
     pub(crate) lease: u64,
 }
 

@@ -1,7 +1,8 @@
 //! What a member has seen of the other sites' heartbeat TXT records, and whether those sites count as alive.
 //!
-//! Time is measured by this member's own clock, never by the timestamps in heartbeats. A heartbeat's age runs from the
-//! arrival of the first zone read that showed it to the start of the last read that still showed it.
+//! Times come from this member's own clock, never from the timestamps in heartbeats. A heartbeat's age is measured
+//! between two reads of the DNS zone. It begins when the first read that contains the heartbeat returns. It ends when
+//! the last read that contains it was started.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,8 @@ impl Presence {
 
 #[derive(Debug, Default)]
 struct Sighting {
-    /// The highest sequence number accepted from this site. Only heartbeat TXT records above it count.
+    /// The highest sequence number accepted from this site's heartbeat TXT records. A record with the same or a lower
+    /// number is ignored.
     seen_seq: u64,
     /// The site's last accepted heartbeat TXT record.
     value: Option<Value>,
@@ -70,8 +72,8 @@ impl Sightings {
         seen.map(|(site, it)| (site.clone(), it.seen_seq)).collect()
     }
 
-    /// Restarts the timers after which another site with an unchanged heartbeat TXT record counts as dead, because this
-    /// member may have missed changes of those records.
+    /// Restarts the timers that declare other sites dead. A site counts as dead when its heartbeat TXT record stays
+    /// unchanged for too long. Call this when this member may have missed changes of those records.
     pub(crate) fn interrupt(&mut self) {
         self.since_ms = None;
     }
@@ -80,8 +82,8 @@ impl Sightings {
         self.since_ms.is_some()
     }
 
-    /// If the zone was last read more than `longest_ms` ago, starts measuring the other sites' silence from zero again,
-    /// because their heartbeats may have been missed.
+    /// Restarts the timers that measure how long each other site has sent no heartbeat, if the last read of the zone is
+    /// more than `longest_ms` old. Heartbeats may have been missed in that gap.
     pub(crate) fn interrupt_after_gap(&mut self, longest_ms: u64, now_ms: u64) {
         if now_ms > self.answered_ms + longest_ms {
             self.interrupt();
@@ -89,8 +91,8 @@ impl Sightings {
     }
 
     /// Records the other sites' heartbeat TXT records from a read of the zone. Sites that are not configured are
-    /// ignored. `echo` is a recent sequence number of this member's own heartbeat. If another site's heartbeat does not
-    /// show that the site has seen that number, the heartbeat is ignored as a possible replay.
+    /// ignored. `echo` is a recent sequence number of this member's own heartbeat. Another site's heartbeat must show
+    /// that the site has seen this number. Otherwise it is ignored as a possible replay.
     pub(crate) fn observe(
         &mut self,
         key: &ClusterKey,
@@ -103,8 +105,9 @@ impl Sightings {
         let place = plan.sites().position(|site| site == me);
         let echoes = |value: &Value| {
             let seen = place.and_then(|at| value.saw.get(at));
-            // Each heartbeat lists the heartbeats that its writer has seen (`saw`), which reveals the replay of an old
-            // one. Skip that check for a site with a different configuration, because its list cannot be interpreted.
+            // Each site's heartbeat lists, in `saw`, the other sites' heartbeats that it has seen. That list reveals
+            // when an old heartbeat is replayed. Skip this check for a site with a different configuration, because its
+            // list cannot be interpreted.
             let told = seen.filter(|_| value.plan == plan_mark);
             echo.is_none_or(|needed| told.is_none_or(|&seen| seen >= needed))
         };
@@ -125,9 +128,9 @@ impl Sightings {
             let known = sighting.seen_seq;
             let any = self.flaws.has(Flaw::TakesReplaysForChanges);
             if value.seq > known && !any && !echoes(&value) {
-                // This heartbeat was rejected as a possible replay, because it does not acknowledge a recent enough
-                // heartbeat of this site. Clear its cached text so that the next read of the zone checks it again,
-                // because an older acknowledgement may suffice by then.
+                // A heartbeat must acknowledge a recent heartbeat of this site. This one does not, so it may be a
+                // replay and is rejected. Clear its cached text so that the next read of the zone checks it again. By
+                // then, its acknowledgement may be accepted.
                 sighting.text.clear();
                 continue;
             }
@@ -156,8 +159,8 @@ impl Sightings {
         asked.saturating_sub(from)
     }
 
-    /// Whether a site is alive, as a [`Presence`]. Time before `not_before_ms` does not count towards a site being
-    /// gone.
+    /// Whether a site is alive, as a [`Presence`]. A site counts as gone once its heartbeat TXT record has not changed
+    /// for long enough. Time before `not_before_ms` does not count.
     pub(crate) fn presence(
         &self,
         plan: &ProtocolPlan,

@@ -165,9 +165,9 @@ fn context(plan: &ProtocolPlan, site: &SiteName) -> String {
 
 /// Whether a site's longest possible heartbeat TXT record fits into one TXT string, with this many sites and lines.
 pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
-    // Build the longest possible heartbeat, in which the site both requests and holds every DNS line. A real heartbeat
-    // can be as long: each of the two sets of lines is encoded as a bitmap, whose length depends only on the highest
-    // line number in it.
+    // Build the longest possible heartbeat TXT record: the site both requests and holds every ISP line. A real
+    // heartbeat can be just as long. The requested and the held lines are bitmaps, and a bitmap's length depends only
+    // on its highest line number.
     let all = Lines::all(lines);
     let longest = Value {
         revision: u64::MAX,

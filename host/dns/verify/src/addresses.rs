@@ -162,8 +162,8 @@ impl Expected {
         }
     }
 
-    /// Replaces the provider's own line codes with Portolan's codes for nested lines (such as `CT-gd`), because the
-    /// client subnets for queries are known only under those.
+    /// Replaces the DNS provider's codes for regional ISP lines with Portolan's codes, such as `CT-gd`. Test queries
+    /// need a client subnet for each line, and those subnets are listed under Portolan's codes.
     pub fn rename_lines(&mut self, nested: &BTreeMap<LineCode, LineCode>) {
         for it in self.at_provider.iter_mut().chain([&mut self.desired]) {
             let lines = it.sets.iter_mut().map(|set| &mut set.line);
@@ -174,7 +174,7 @@ impl Expected {
         }
     }
 
-    /// The expectation for a name without services and records.
+    /// What name servers are expected to answer for a DNS name that has no services and no records.
     pub fn nothing_at(name: DomainName) -> Self {
         Self {
             name,

@@ -38,9 +38,9 @@ impl Client {
     }
 }
 
-/// For each ISP line, the EDNS client subnet to send when querying the name servers of a plugin's provider. It comes
-/// from `verify.subnets`, else from the networks in the plugin's setting `lines`, else from a built-in list of typical
-/// subnets.
+/// Chooses an EDNS client subnet for each ISP line, so that test queries to a provider's name servers get that line's
+/// answer. `verify.subnets` takes precedence. Other subnets come from the plugin's setting `lines` or, without it, from
+/// a built-in list of typical subnets.
 pub(crate) fn of(setup: &ZoneSetup<'_>) -> BTreeMap<LineCode, Client> {
     let networks = networks(setup.plugin_settings.get("lines"));
     let mut clients: BTreeMap<LineCode, Client> = match networks.is_empty() {
@@ -59,9 +59,9 @@ pub fn imported_lines(settings: &Map<String, Value>) -> BTreeSet<LineCode> {
     codes.filter_map(|code| LineCode::parse(code.as_str()?).ok()).collect()
 }
 
-/// Takes sample client subnets for test queries from the imported geolocation data. If the provider is configured with
-/// that same data, each subnet's ISP line is treated as certain. Otherwise the subnets only fill in for lines without a
-/// built-in sample.
+/// Picks sample client subnets from the imported geolocation data, to send test queries as if from each ISP line. If
+/// the provider uses that same data, each subnet's line counts as certain. Otherwise the subnets are used only for
+/// lines that have no built-in sample.
 pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &LineTable) {
     if setup.is_local || !found.views.is_empty() {
         return;
@@ -101,8 +101,8 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
     }
 }
 
-/// Finds a sample client subnet for an ISP line by borrowing one from a sub-line, such as `CT-gd` for `CT`. A sub-line
-/// qualifies only if its clients fall back to the records of `line`. `with_sets` tells which lines have records of
+/// Finds a client subnet with which to test an ISP line, by borrowing one from a sub-line, such as `CT-gd` for `CT`. A
+/// sub-line qualifies only if its clients get the records of `line`. `with_sets` tells which lines have records of
 /// their own.
 pub(crate) fn within(
     clients: &BTreeMap<LineCode, Client>,

@@ -41,8 +41,8 @@ pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family,
         let all = own.chain([LineCode::default_line()]);
         lines.extend(all.map(|line| (family, line)));
     }
-    // Skip the deleted record sets of lines that the provider serves as separate DNS views. No client subnet selects a
-    // view, so views are checked through the provider's API.
+    // Skip deleted record sets on ISP lines that the provider serves as separate DNS views. A query's client subnet
+    // cannot select a view. So views are checked through the provider's API instead.
     let deleted = expected.at_provider.iter().flat_map(|sets| &sets.deleted);
     lines.extend(deleted.filter(|it| !servers.views.contains(&it.1)).cloned());
     lines
@@ -322,8 +322,9 @@ impl<'a> Comparison<'a> {
         desired.alias(&nearest?)
     }
 
-    /// Whether address records of either family exist on `line`, or on a parent line below the line of the CNAME
-    /// `alias`. Name servers prefer the most specific ISP line, so clients on `line` might then not get the CNAME.
+    /// Whether A or AAAA records could hide the CNAME `alias` from clients on `line`. Name servers prefer the most
+    /// specific ISP line. So such records count if they are on `line`, or on a parent line more specific than the
+    /// CNAME's.
     fn hides(&self, line: &LineCode, alias: &Alias) -> bool {
         let has = |line: &LineCode, family| self.expected.desired.get(family, line).is_some();
         let mut nearer = line.lineage().take_while(|line| *line != alias.line);

@@ -1,4 +1,5 @@
-//! The lasting differences between a zone's answers and its desired records, as they are stored for all members.
+//! The stored form of lasting differences between what a zone's name servers answer and its desired records. All
+//! members can read it.
 
 use portolan_dns::{DomainName, ServiceName};
 use portolan_types::{Document, Message};

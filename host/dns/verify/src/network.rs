@@ -51,8 +51,9 @@ impl Network {
             return found;
         }
         found.views = setup.views.iter().cloned().collect();
-        // Send no per-line client subnets to these external name servers if the embedded DNS server hosts the zone.
-        // They may be secondaries, which get only the records of the line `default` and so answer all clients alike.
+        // Queries normally carry a sample client subnet for each ISP line. Omit these if the embedded DNS server hosts
+        // the zone. The external name servers may then be secondaries. Those get only the records of the line
+        // `default`, and answer all clients alike.
         let clients = match setup.is_local || !found.views.is_empty() {
             true => BTreeMap::new(),
             false => clients::of(setup),

@@ -18,7 +18,7 @@ const LISTED: usize = 20;
 /// The shortest time between two checks of a name with wrong answers, whatever the grace period is.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// The longest time between two checks of a name that gets wrong DNS answers. It applies only to the first `LISTED`
-/// such names, which problem reports show by name.
+/// such names. Problem reports list only those names.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// The domain names that wait for verification, ordered by the time at which each is due.
@@ -52,11 +52,11 @@ impl Queue {
 
 /// A name whose last verification was wrong or inconclusive.
 struct Difference {
-    /// Since when the name has had its current verdict, as an `Instant` and in milliseconds since 1970.
+    /// Since when verifying this DNS name has given its current result, as an `Instant` and in milliseconds since 1970.
     since: (Instant, u64),
     verdict: Verdict,
-    /// The problem that is reported for the name: its last verification result that was wrong or inconclusive for
-    /// longer than the grace period.
+    /// The problem that is reported for the domain name. It is the last wrong or inconclusive verification result that
+    /// outlasted the grace period.
     reported: Option<Finding>,
 }
 
@@ -78,8 +78,8 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Creates a verification schedule that starts from the names for which an earlier leader reported wrong or
-    /// unverified answers. Those stay reported until they are verified again.
+    /// Creates the schedule for verifying a zone's DNS answers. `earlier` holds the names for which a previous leader
+    /// reported wrong or unverified answers. These names stay reported until they are verified again.
     pub fn new(interval: Duration, earlier: Findings, now: Instant) -> Self {
         let mut schedule =
             Self { interval, queues: Default::default(), differences: BTreeMap::new() };
@@ -109,7 +109,8 @@ impl Schedule {
         self.differences.remove(name);
     }
 
-    /// Makes all names with wrong or unverified answers due, because the cause may be gone.
+    /// Schedules another verification of every domain name whose DNS answers were wrong or unverified, because the
+    /// cause may be gone.
     pub fn retry_differences(&mut self, now: Instant) {
         for name in self.differences.keys() {
             self.queues[1].add(name.clone(), now);
@@ -138,8 +139,8 @@ impl Schedule {
         self.queues[usize::from(is_urgent)].turn = Some(turn);
     }
 
-    /// Records the verification results of a batch of names and reschedules the names. A wrong or unverified answer is
-    /// reported once it has outlasted `grace`.
+    /// Records what the name servers answered for a batch of domain names, and schedules their next checks. A wrong or
+    /// unverified answer is reported once it has lasted longer than `grace`.
     pub fn record(&mut self, reports: Vec<NameReport>, grace: Duration, now: Instant, now_ms: u64) {
         let mut has_recovered = false;
         for report in reports {

@@ -66,8 +66,9 @@ pub struct Servers {
     pub servers: Vec<Server>,
     /// The problems that keep some of the zone's name servers from being queried, or that explain why none were found.
     pub problems: Vec<Problem>,
-    /// The lines that the provider serves as DNS views: separate zones whose clients do not fall back to `default`. No
-    /// client subnet selects a view, so it is verified through the provider's API instead of by queries.
+    /// The ISP lines that the provider serves as DNS views. A view is a separate zone, whose clients do not fall back
+    /// to `default`. A test query cannot select a view by client subnet, so views are verified through the provider's
+    /// API.
     pub views: BTreeSet<LineCode>,
 }
 

@@ -100,8 +100,8 @@ impl Verifier {
         answer.map_err(|it| it.0)
     }
 
-    /// How long the answers of these name servers may differ from the desired records before that is reported, given
-    /// how long the provider needs to apply a change.
+    /// How long these name servers may give answers that differ from the desired records before that is reported. It
+    /// includes `settle`, the time that the provider needs to apply a change.
     pub fn grace(&self, servers: &Servers, settle: Duration) -> Duration {
         let grace_ms = match servers.servers.iter().any(|server| server.is_delegated) {
             true => self.options.propagation_ms.max(self.options.grace_ms),
@@ -122,9 +122,8 @@ impl Verifier {
         (reports, self.next_turn(queries, is_urgent))
     }
 
-    /// Queries all name servers for these names right away, several at a time, for a caller that is waiting. Queries
-    /// are rate-limited only if a server was found through the zone's NS records, because such a server may belong to a
-    /// DNS vendor.
+    /// Queries all name servers for these names right away, several at a time, because a caller is waiting. The queries
+    /// are rate-limited only if a server is listed in the zone's NS records. Such a server may belong to a DNS vendor.
     pub async fn verify_now(&self, servers: &Servers, names: &[Expected]) -> Vec<NameReport> {
         let is_paced = servers.servers.iter().any(|server| server.is_delegated);
         let size = if is_paced { PACED_NAMES } else { usize::MAX };

@@ -20,8 +20,8 @@ pub struct ZoneDiff {
     pub changes: Vec<SetDiff>,
     /// How many record sets change, and how.
     pub counts: DiffCounts,
-    /// The number of record sets before the change, counted only on those ISP lines that lose a set. The mass-deletion
-    /// warning compares the number of deletions with this total.
+    /// How many record sets existed before the change on the ISP lines that lose a set. The mass-deletion warning
+    /// compares the number of deletions with this total.
     #[serde(skip)]
     exposed: usize,
 }

@@ -14,7 +14,8 @@ pub(crate) struct FileRecords {
     pub(crate) sets: BTreeMap<RecordKey, FileSet>,
     /// Whether the file is an export of Portolan, and so has all desired records of its zone.
     pub(crate) is_complete: bool,
-    /// Whether the imported file covers all ISP lines, so that a line without records in the file really has none.
+    /// Whether the imported file covers all ISP lines. If so, a line that is missing from the file is known to have no
+    /// records.
     pub(crate) has_all_lines: bool,
     /// The record types at the zone's apex that are not imported, because the provider manages them.
     pub(crate) providers_own: BTreeSet<String>,
@@ -36,7 +37,7 @@ pub(crate) struct FileSet {
     pub(crate) was_cname: bool,
 }
 
-/// The DNS name and record type of a file's entry that cannot be imported, as far as they are known.
+/// Identifies a zone file entry that cannot be imported: its DNS name and record type. Each is `None` if unknown.
 pub(crate) type Doubt = (Option<DomainName>, Option<RecordType>);
 
 impl FileRecords {

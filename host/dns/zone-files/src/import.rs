@@ -229,16 +229,16 @@ impl FileImport {
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
-        // Blame the server's "unknown ISP line" error on the file's records on that line, unless the line came from the
-        // import's `line` option. In that case the option is wrong, not the records.
+        // The server has reported an unknown ISP line. Blame the file's records on that line. But if the line came from
+        // the import's `line` option, the option is wrong and the records are not.
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);
         keys.map(|key| (key.clone(), Message::verbatim(&message))).collect()
     }
 
-    /// The CNAMEs at the zone's apex that must be refused, because the provider does not support the ALIAS to which
-    /// they were converted.
+    /// An import converts a CNAME at the zone's apex to an ALIAS record. This returns the converted records that must
+    /// be refused, because the DNS provider does not support ALIAS.
     fn refused_aliases(
         &self,
         is_unsupported: impl Fn(&RecordType) -> bool,

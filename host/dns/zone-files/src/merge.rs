@@ -1,4 +1,4 @@
-//! Merges a file into the desired records of a zone. Pure.
+//! Merges an imported file into the desired records of a DNS zone. Does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +17,10 @@ pub(crate) struct Merged {
     pub(crate) kept: Vec<RecordKey>,
 }
 
-/// Merges a file's record sets into the existing ones; a set in the file replaces the existing set with the same key.
-/// With `replace`, existing sets that the file lacks are deleted within its scope: the whole zone for an export of
-/// Portolan, all ISP lines for a table that names ISP lines, and otherwise the ISP lines that occur in the file.
+/// Merges a file's record sets into the existing ones. A set in the file replaces the existing set with the same key.
+/// With `replace`, existing sets that the file lacks are deleted, but only within the file's scope. For an export of
+/// Portolan, the scope is the whole zone. For a table that names ISP lines, it is all ISP lines. Otherwise it is the
+/// ISP lines that occur in the file.
 pub(crate) fn merge(
     existing: &ZoneSets,
     file: &FileRecords,
@@ -70,8 +71,8 @@ fn may_lack_a_value(file: &FileRecords, key: &RecordKey) -> bool {
 }
 
 /// Whether the record set `key` may be among the file's entries that failed to import. A failed entry with a readable
-/// name matches every set of that name. One with an unreadable name matches every set of its type, or every set at all
-/// if its type is unknown too.
+/// name matches every set of that name. If only its type is readable, it matches every set of that type. If neither is
+/// readable, it matches every set.
 fn may_lack_the_set(file: &FileRecords, key: &RecordKey) -> bool {
     let next = file.doubts.range((Some(key.name.clone()), None)..).next();
     let mut types = [None, Some(key.rtype.clone())].into_iter();

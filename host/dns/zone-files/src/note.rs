@@ -25,7 +25,7 @@ impl fmt::Display for ImportNote {
     }
 }
 
-/// Where an entry is in its file.
+/// The position of a DNS record entry in an imported file.
 #[derive(Debug, Clone)]
 pub(crate) enum Place {
     Line(usize),

@@ -15,7 +15,7 @@ use crate::zone_file::read_zone_file;
 /// The most records of a JSON document, and the most lines of a zone file. A large zone file may have more lines, in
 /// proportion to its size.
 pub(crate) const MAX_ENTRIES: usize = 500_000;
-/// Sets the line limit for a large zone file: its size in bytes divided by this number, and at least `MAX_ENTRIES`. The
+/// A zone file may have one line for every this many bytes of its size, and always at least `MAX_ENTRIES` lines. The
 /// limit grows with the size because signed zones have many lines for each record.
 const LINE_BYTES: usize = 32;
 

@@ -23,7 +23,8 @@ pub(crate) const REFUSED: &str = "-refused";
 /// The id suffix of audit entries that record a read of many keys or records. The audit log has a separate retention
 /// limit for each suffix, so these entries cannot push out others.
 pub(crate) const EXPORT: &str = "-export";
-/// The id suffix of audit entries for downloads of backups and passwords, which have their own retention quota.
+/// The suffix of the ids of audit entries that record a download of a backup or of passwords. These entries have their
+/// own limit on how many are kept.
 pub(crate) const DOWNLOAD: &str = "-download";
 /// The id suffix of audit entries for dyndns updates from routers, which have their own retention quota.
 pub(crate) const PUSH: &str = "-push";
@@ -137,8 +138,8 @@ impl Access {
         if let Some(key) = last.map(key_of) {
             let record = self.member.get(Space::System, &key, Consistency::Linearizable);
             let record = record.await?;
-            // If the entry `last` has been removed, it was older than all remaining entries, so start from the
-            // beginning.
+            // The stream resumes after the audit entry `last`. If that entry has been removed, all remaining entries
+            // are newer, so start from the beginning.
             if let Some(record) = record {
                 last_seen = (record.created, Some(key));
             }

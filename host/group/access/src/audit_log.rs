@@ -28,8 +28,8 @@ const RETRY: Duration = Duration::from_secs(1);
 const FLUSHED_WITHIN: Duration = Duration::from_secs(3);
 /// The maximum length in bytes of the path, and of the query, in an audit entry.
 const MAX_PATH: usize = 512;
-/// The time during which an identical export (a read of many keys or records) is not audited again, and the number of
-/// exports that are remembered for that.
+/// An export is a read of many keys or records. An identical export within `REPEATED_AFTER` gets no second audit entry.
+/// `REMEMBERED` is how many exports are remembered for this comparison.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 const REMEMBERED: usize = 1_024;
 /// The group's feature level (the version of the stored formats that all members can read) from which audit entries
@@ -112,8 +112,8 @@ impl Access {
         self.queue(entry, EXPORT);
     }
 
-    /// Logs an audit entry and queues it for the store. `share` is appended to the entry's id and names its category;
-    /// the audit log limits each category separately. A refused request always goes into the category `REFUSED`.
+    /// Logs an audit entry and queues it for the store. `share` names the entry's category and is appended to its id.
+    /// The audit log has a separate limit for each category. A refused request always goes into the category `REFUSED`.
     fn queue(&self, entry: AuditEntry, share: &str) {
         let share = if entry.is_refusal() { REFUSED } else { share };
         let entry = self.stamped(entry, share);

@@ -1,9 +1,9 @@
 //! Checks a change against the group's tokens and roles, not against one member's copy of them.
 //!
-//! A member that the leader cannot reach has a stale copy of the tokens, but can still forward writes. So each
-//! transaction of a request succeeds only if the client's token and role still have the revisions in that copy. These
-//! conditions are evaluated in log order when the transaction is applied, so nothing is written after a revocation, and
-//! a write needs no extra round trip.
+//! A member that the leader cannot reach has a stale copy of the tokens and roles, but can still forward writes. So
+//! each transaction has a condition: the client's token and role must still be as in that copy. The condition is
+//! evaluated in log order, when the transaction is applied. So nothing is written after a revocation, and a write needs
+//! no extra round trip.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(5);
 /// How long a write waits for a leader when none was heard recently, and the polling interval of that wait.
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 const LEADER_POLL: Duration = Duration::from_millis(25);
-/// How long a write waits for this member's cache to receive a role that was just replaced.
+/// If a client's role was just changed, its write waits this long for this member's cache to receive the new role.
 const COPIED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Why a request that was admitted was stopped before it changed anything.

@@ -6,7 +6,8 @@ use crate::scope::{Scope, Verb};
 /// The keys, zones or clusters that a request accesses, which are matched against the patterns of a role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target<'a> {
-    /// Everything in the scope, as in a list request. Only a rule without patterns covers this target.
+    /// The request accesses all keys, zones or clusters, as a list request does. A role allows this only through a rule
+    /// that has no name patterns.
     All,
     /// One key, zone, or `namespace/cluster`. `namespace/` stands for the whole namespace.
     One(&'a str),

@@ -94,7 +94,7 @@ impl Access {
             .put(Space::System, FIRST, encode(&taken));
         match self.documents.commit(txn).await {
             Ok(_) => tracing::info!("the group has its first administrator"),
-            // The token was stored earlier, and a crash prevented the deletion of its file.
+            // The first administrator's token is already in the store. A crash kept its file from being deleted.
             Err(DocumentError::Store(StoreError::GuardFailed { key, .. })) if *key == *FIRST => {}
             Err(DocumentError::Store(StoreError::GuardFailed { .. })) => tracing::warn!(
                 "there is a token {NAME} already: the one that `portolan init` printed is not valid"

@@ -10,7 +10,7 @@ use crate::access::Access;
 use crate::cache::{AccessCache, PREFIX};
 use crate::error::AccessError;
 
-/// The pause before the next try after the store has failed.
+/// The pause before loading the tokens and roles again, after a store error.
 const RETRY: Duration = Duration::from_secs(1);
 /// How long a change of tokens or roles waits to reach this member's cache. That normally takes milliseconds.
 const COPIED_WITHIN: Duration = Duration::from_secs(5);

@@ -97,7 +97,7 @@ impl Logins {
     }
 }
 
-/// Frees space in the table by removing expired entries, or else the oldest entry.
+/// Frees space in the table of failed logins by removing expired entries, or else the oldest entry.
 fn make_room(all: &mut HashMap<IpAddr, Failures>, now: Instant) {
     all.retain(|_, failures| now.duration_since(failures.last) < FORGOTTEN_AFTER);
     if all.len() < MOST_ADDRESSES {

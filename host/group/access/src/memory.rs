@@ -79,8 +79,8 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-/// A reservation of memory, released on drop. Its fields are the memory budget, the part of that budget (by kind of
-/// use) from which it was taken, and the reserved size in KiB.
+/// A reservation of memory, released on drop. The fields are the memory budget, the kind of use that is charged, and
+/// the size in KiB.
 #[derive(Debug)]
 struct Taken(Arc<Budget>, MemoryUse, u32);
 
@@ -108,8 +108,8 @@ impl RequestMemory {
         Self(Arc::new(Account { own, all, taken }))
     }
 
-    /// A new, empty set of reservations on the same memory budgets, for data that outlives the request's own
-    /// reservations, such as a response.
+    /// Creates a second, empty `RequestMemory` that draws on the same memory budgets. It is for data that outlives the
+    /// request's own reservations, such as the response.
     #[must_use]
     pub fn successor(&self) -> Self {
         Self::new(Arc::clone(&self.0.own), Arc::clone(&self.0.all))

@@ -29,8 +29,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // Every role may use this route, except the role for dyndns routers. So the hint tells the user to create a
-        // token with the role `metrics`, the least privileged of those that may.
+        // Suggest a token with the role `metrics`, the least privileged role that may use this route. Only the role for
+        // dyndns routers may not use it.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }
@@ -62,8 +62,9 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
     ))
 }
 
-/// Builds a descriptive name for a suggested role or token. If the name must be shortened or stripped of characters, it
-/// ends in a hash, so that suggestions for different keys never share a name and overwrite each other's role.
+/// Builds a descriptive name for a role or token that Portolan suggests creating. A name that had to be shortened or
+/// stripped of characters ends in a hash. Otherwise two different suggestions could share a name, and one role would
+/// overwrite the other.
 fn name(parts: &[&str]) -> String {
     let whole = Vec::from_iter(parts.iter().copied().filter(|it| !it.is_empty())).join("-");
     let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_' | '.');

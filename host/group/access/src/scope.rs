@@ -20,8 +20,8 @@ pub enum Scope {
     /// authenticate with certificates. A role cannot name this scope.
     #[serde(skip)]
     Peers,
-    /// Routes that every authenticated client except a router may use, such as reading its own identity. A role cannot
-    /// name this scope.
+    /// The API routes that any authenticated client may use, such as reading its own identity. The exception is a
+    /// network router that only reports its site's addresses. A role cannot name this scope.
     #[serde(skip)]
     Own,
     /// The dyndns routes through which a router reports its site's public addresses. Only the role of that site's

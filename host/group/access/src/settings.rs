@@ -135,9 +135,9 @@ impl Settings {
         Self::new(member.clone(), self.is_permitted)
     }
 
-    /// Whether this member applies the settings that are stored for the whole group. The default is no if an older
-    /// release created the group: its operators expect only the configuration files to decide whether clients may reach
-    /// private networks, and a stored setting can allow that too.
+    /// Whether this member applies the settings that are stored for the whole group. It defaults to false if an older
+    /// release created the group. A stored setting can let clients reach private networks. Operators of such a group
+    /// expect only the configuration files to decide that.
     fn follows(&self) -> bool {
         self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
     }

@@ -156,8 +156,8 @@ impl Field {
     }
 }
 
-/// Reads the JSON values `before` and `after` as the type that `as_kind` selects, with null read as `empty`. `None` if
-/// either has another type.
+/// Converts both `before` and `after` with `as_kind`, for example to JSON objects. A null becomes `empty`. Returns
+/// `None` if either value has another type.
 fn either<'a, T>(
     before: &'a Value,
     after: &'a Value,

@@ -30,8 +30,8 @@ impl PendingUses {
         if now_ms.saturating_sub(last) < WRITTEN_EVERY_MS {
             return;
         }
-        // If several requests use the token concurrently, only the one whose compare-and-swap succeeds queues the time
-        // of use.
+        // Several requests may use the token at once. Only the one that wins the compare-and-swap queues the token's
+        // last-used time to be stored.
         let noted =
             known.used_ms.compare_exchange(last, now_ms, Ordering::Relaxed, Ordering::Relaxed);
         if noted.is_ok() {

@@ -101,8 +101,8 @@ impl BackupDirectory {
         Ok(backups)
     }
 
-    /// Lists this member's backups, oldest first. A backup that is dated in the future was made before the clock was
-    /// set back. It is sorted as the oldest once a correctly dated backup has reached its revision.
+    /// Lists this member's backups, oldest first. A backup dated in the future was made before the clock was set back.
+    /// It sorts as the oldest once a correctly dated backup has the same or a later store revision.
     fn list(&self) -> io::Result<Vec<DatedBackup>> {
         let mut found =
             Vec::from_iter(names(&self.directory)?.iter().filter_map(|it| self.parse(it)));

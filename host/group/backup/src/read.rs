@@ -120,8 +120,8 @@ impl Reader {
         }
     }
 
-    /// Reads the part at the beginning of `bytes`, and returns its length. `None` if the part has not fully arrived
-    /// yet.
+    /// Parses the next part of a backup from the start of `bytes`, and returns the part's length. `None` if the part
+    /// has not fully arrived yet.
     fn take_part(
         &mut self,
         bytes: &[u8],

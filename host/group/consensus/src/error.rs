@@ -100,7 +100,7 @@ pub enum Error {
         live_bytes: u64,
         limit: u64,
     },
-    /// A membership that names ids that are not in the group.
+    /// The requested Raft membership includes ids that do not belong to the group yet.
     #[error("not members of the group yet: {ids}; add each with POST /add-learner [id, \"host:port\"] first", ids = list(ids))]
     #[message("group-not-members-yet")]
     NotMembers {
@@ -575,8 +575,8 @@ pub enum StartError {
         /// What is wrong with the certificates.
         reason: Message,
     },
-    /// The group was created before TLS was required, and its members cannot reach one another to create a certificate
-    /// authority.
+    /// This member needs TLS, but its group was created without it. Without certificates, the members cannot reach one
+    /// another to create a certificate authority.
     #[error(
         "member {id} has to speak TLS with the others, and has no certificate of its group: start all members once \
          with `insecure = true`, and without `access.required`, until `portolan tls show` lists a certificate for \

@@ -202,8 +202,8 @@ impl Keyring {
             Next::Draw if key.ids() != plan.keys => return Ok(()),
             Next::Draw => {
                 let new = ClusterKey::random();
-                // Save the new key locally before adding its id to the stored list of keys. If that write fails, the
-                // key is dropped again.
+                // Save the new cluster key on this member first. Its id is added to the replicated list of keys
+                // afterwards. If that second write fails, the key is dropped again.
                 self.member.replace_keys(&key.and(&new))?;
                 new.ids().into_iter().for_each(|id| plan.spread(id));
             }

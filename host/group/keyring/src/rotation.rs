@@ -7,8 +7,8 @@
 //! | `renewing` | the new key, then the old one | all members seal with the new key, and nothing needs the old one |
 //! | `dropping` | the new key | no member has the old one |
 //!
-//! The steps of a rotation ensure that no member ever meets a secret or a signature whose key it does not have. A
-//! member that the rotation did not wait for gets the keys when it returns. The store holds only the ids of the keys,
+//! These steps ensure that a member always has the key for any secret or signature that it sees. If the rotation did
+//! not wait for an absent member, that member gets the keys when it returns. The store holds only the ids of the keys,
 //! never the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,14 +77,14 @@ pub(crate) enum Next {
     Wait,
     /// Remove a lost encryption key from the list of keys that every member needs, because no member has it any more.
     Forget,
-    /// Generate a new key.
+    /// Generate the new cluster key, which will replace the old one in encrypting secrets.
     Draw,
     /// Have the members encrypt new secrets with the new cluster key.
     Switch,
-    /// Re-encrypt the secrets that the old key has sealed. `by_all` says whether all members already seal with the new
-    /// key.
+    /// Re-encrypt the secrets that were encrypted with the old cluster key. `by_all` says whether all members already
+    /// encrypt with the new key.
     Renew { by_all: bool },
-    /// The rotation is complete.
+    /// The rotation of the cluster key is complete.
     Finish,
 }
 
@@ -94,7 +94,7 @@ impl KeyPlan {
         Self { keys, rotation: None, rotated_ms: None }
     }
 
-    /// Whether a rotation waits for this member.
+    /// Whether a rotation of the cluster key waits for the member `id`.
     pub(crate) fn awaits(&self, id: MemberId) -> bool {
         let rotation = self.rotation.as_ref();
         rotation.is_none_or(|rotation| !rotation.without.contains(&id))
@@ -139,8 +139,8 @@ impl KeyPlan {
         self.go_to(RotationStep::Dropping);
     }
 
-    /// Replaces the list of required cluster keys with those that are left after a key was lost. A rotation in progress
-    /// starts again.
+    /// After a cluster key was lost, makes the remaining keys (`left`) the list that members must hold. A key rotation
+    /// in progress starts again.
     pub(crate) fn forget(&mut self, left: Vec<KeyId>) {
         self.keys = left;
         self.go_to(RotationStep::Requested);

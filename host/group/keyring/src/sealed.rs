@@ -14,7 +14,7 @@ pub trait Sealed: Document {
     /// The key prefix of the documents of this type, or the whole key if there is only one document.
     const PREFIX: &'static str;
 
-    /// Passes each secret of the document to [`Secrets::visit`]. `name` is what follows the prefix in its key.
+    /// Passes each secret of the document to [`Secrets::visit`]. `name` is the document's store key without `PREFIX`.
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>);
 }
 
@@ -26,7 +26,8 @@ pub struct SealedDocuments {
     visit: Visit,
 }
 
-/// Visits the secrets in a document with this key and text. Returns its new text, if it has changed.
+/// A function that walks through the secrets in one stored document, given the document's key and content. It returns
+/// the new content if that has changed.
 type Visit = fn(&str, &[u8], &mut Secrets<'_>) -> Result<Option<Bytes>, DocumentError>;
 
 impl SealedDocuments {
@@ -81,8 +82,8 @@ impl<'a> Secrets<'a> {
         }
     }
 
-    /// Visits the secrets of a row of the store, if it is one of these documents. Returns the document's new text,
-    /// if it has changed.
+    /// Visits the encrypted secrets in one row of the store, if the row is of a kind listed in `documents`. Returns the
+    /// row's new text if the visit has changed it.
     pub fn visit_row(
         &mut self,
         documents: &[SealedDocuments],

@@ -47,7 +47,7 @@ pub struct RotationStatus {
 pub struct Awaited {
     /// The member that the key rotation is waiting for.
     pub member: MemberId,
-    /// Why the member has not completed the step.
+    /// Why the member has not completed the current step of the cluster key's rotation.
     pub reason: Message,
 }
 

@@ -1,4 +1,4 @@
-//! Batches of key changes for watchers. Watchers of the same keys share their selection from a batch, and its encoding.
+//! Batches of key changes for watchers. Changes are filtered and encoded only once for all watchers of the same keys.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,8 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// For each watched prefix, a batch of key changes caches the changes under that prefix. The cache is limited to this
-/// many times the batch's size. It can be larger than the batch because nested prefixes repeat changes.
+/// The size limit of a batch's cache, as a multiple of the batch's own size. A batch of key changes caches the matching
+/// changes for each watched prefix. The cache can outgrow the batch, because nested prefixes repeat changes.
 const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;
@@ -84,8 +84,8 @@ impl Changes {
     }
 }
 
-/// Key changes that are queued for a watcher. Those shared with other watchers are held by weak reference and dropped
-/// with their batch, so that a stalled watcher does not keep them in memory.
+/// Key changes that are queued for a watcher. Changes shared with other watchers are held by weak reference, and are
+/// freed with their batch. So a stalled watcher does not keep them in memory.
 pub(crate) enum Piece {
     Shared(Weak<Changes>),
     Own(Arc<Changes>),

@@ -1,8 +1,8 @@
 //! The leader expires leases that were not renewed.
 //!
-//! The leader times a lease on its monotonic clock, from the moment at which it sees a renewal, which is after the
-//! client sent it. A new leader restarts all timers. The transaction that ends a lease fails if the lease was renewed
-//! again meanwhile, even if that transaction comes from a member that stopped leading long ago.
+//! The leader times each lease on its monotonic clock. The timer starts when the leader sees a renewal, so always after
+//! the client sent it. A new leader restarts all timers. The transaction that ends a lease fails if the lease was
+//! renewed meanwhile. So even a long-deposed leader cannot end a renewed lease.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Deadlines {
         }
     }
 
-    /// Waits for the earliest deadline, and returns its lease and renewal. Cancel-safe.
+    /// Waits until the next lease is due to expire. Returns its id and the revision of its last renewal. Cancel-safe.
     async fn next(&mut self) -> Option<(LeaseId, Revision)> {
         sleep_until(self.waiting.first()?.0).await;
         let (_, id) = self.waiting.pop_first()?;

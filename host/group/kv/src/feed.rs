@@ -34,7 +34,8 @@ pub(crate) struct RecentBatches {
     pub(crate) batches: VecDeque<Arc<Batch>>,
     /// The sequence number of the first batch in `batches`.
     pub(crate) first: usize,
-    /// The store revision up to which these batches contain all changes. Later batches have the changes after it.
+    /// The cached batches of key changes are complete up to this store revision. Changes after it will come in later
+    /// batches.
     pub(crate) up_to: Revision,
     /// The error that has ended the shared reader of key changes, once no more batches will come.
     pub(crate) end: Option<KvError>,

@@ -109,8 +109,8 @@ impl Kv {
     }
 }
 
-/// Builds the transaction that deletes the next batch of keys of a lease that has ended. With the last batch, it also
-/// deletes the record of the lease's renewal, which is all that is left of the lease.
+/// Builds a transaction that deletes the next batch of an ended lease's keys. The last batch also deletes the lease's
+/// renewal record. After that, nothing is left of the lease.
 fn sweep(state: &State, id: LeaseId) -> Txn {
     let prefix = id.keys();
     let mut listed = state.range(Space::System, &prefix, "");

@@ -90,9 +90,9 @@ impl Kv {
         Ok(page)
     }
 
-    /// Returns the store's state for the next page of a key listing that began at the revision `asked`. If this member
-    /// kept no snapshot of that revision, the current state is used, provided that the keys to list have not changed
-    /// since.
+    /// Returns the store's state for the next page of a key listing. `asked` is the revision at which the listing
+    /// began. If this member kept no snapshot of that revision, it uses the current state. That is allowed only if the
+    /// keys to list have not changed since.
     async fn state_at(&self, asked: Revision, listing: Listing<'_>) -> Result<State, KvError> {
         if let Some(state) = self.pinned.get(asked) {
             return Ok(state);

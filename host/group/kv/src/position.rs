@@ -10,7 +10,8 @@ use portolan_consensus::Revision;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub revision: Revision,
-    /// How many changes of `revision` lie before this position, counting the changes of all keys.
+    /// One store revision can contain several key changes. This is how many of the changes of `revision` lie before
+    /// this position, counted over all keys.
     pub(crate) changes: u32,
 }
 

@@ -28,8 +28,8 @@ pub struct Revisions {
     pub modified: u64,
 }
 
-/// The compression reference for one leaf of the table's tree: a key and a value against which the leaf's entries are
-/// compressed. It stays valid even if the entry that it was copied from is gone.
+/// A reference key and value for compression. Each leaf of the in-memory table's tree has one, and compresses its
+/// entries against it. It is a copy of one entry, and stays valid after that entry is gone.
 #[derive(Clone, Default)]
 pub(crate) struct Sample {
     key: Box<[u8]>,
@@ -37,9 +37,9 @@ pub(crate) struct Sample {
     value: Option<Box<[u8]>>,
 }
 
-/// The header of an encoded table row. A key is stored without the prefix and suffix that it shares with a reference
-/// key, and this gives the lengths of prefix, middle and suffix. It is followed by the key's middle, [`Meta`], and the
-/// value if that is inline.
+/// The header of an encoded row of the in-memory table. A key is stored without the prefix and suffix that it shares
+/// with a reference key. The header holds the lengths of the key's prefix, middle and suffix. After it come the key's
+/// middle, [`Meta`], and the value if that is inline.
 #[derive(Serialize, Deserialize)]
 struct KeyLengths {
     /// The number of leading bytes that are left out of the stored key, because they equal those of the reference key
@@ -102,8 +102,8 @@ impl Sample {
         Encoded { cell, apart }
     }
 
-    /// Re-encodes a table row to use this sample's key and value as its compression reference. If the row's value is
-    /// not compressed against a sample, only its key is re-encoded.
+    /// Re-encodes a row of the in-memory table against this sample, the reference key and value that rows are
+    /// compressed against. If the row's value does not use a sample, only its key is re-encoded.
     pub(crate) fn recode(&self, old: &Cell<'_>) -> Encoded {
         let (key, (meta, inline)) = (old.key(), old.meta());
         let is_sampled = match meta.codec {

@@ -54,7 +54,8 @@ pub(crate) struct Leaf {
 }
 
 impl Leaf {
-    /// Builds a leaf from at most [`MAX_ROWS`] rows with ascending keys, taking their values.
+    /// Builds a leaf (a block of rows) from at most [`MAX_ROWS`] rows with ascending keys. The values are moved out of
+    /// `rows`.
     pub(crate) fn of(rows: &mut [NewRow], compresses: bool) -> Self {
         let sample = rows.get(rows.len() / 2).map_or_else(Sample::default, |row| {
             Sample::new(row.key.as_bytes(), compresses.then_some(&row.value))

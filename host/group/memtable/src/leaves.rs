@@ -1,5 +1,5 @@
-//! The ordered leaves of an in-memory table, kept in a tree of two levels. Clones of the tree share the parts that they
-//! have not changed.
+//! The leaves (blocks of rows) of an in-memory table, kept in key order in a two-level tree. Clones of the tree share
+//! their unchanged parts.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -51,7 +51,8 @@ impl Leaves {
         Arc::make_mut(&mut branch.children[place.leaf])
     }
 
-    /// Inserts a leaf after the one at `place`. The new leaf takes over that leaf's key range from `least` on.
+    /// Inserts a leaf (a block of rows) after the leaf at `place`. Keys from `least` on then belong to the new leaf
+    /// instead of the old one.
     pub(crate) fn insert_after(&mut self, place: Place, least: &str, leaf: Leaf) {
         let root = Arc::make_mut(&mut self.0);
         let branch = Arc::make_mut(&mut root.children[place.branch]);

@@ -115,8 +115,8 @@ impl Table {
         }
     }
 
-    /// If the keys from `first` to `last` all fall between the last key of one leaf and the start of the next leaf,
-    /// returns the position of the earlier leaf.
+    /// Checks whether the keys from `first` to `last` all fit into the gap between two neighbouring leaves of the
+    /// table. If so, returns the position of the leaf before the gap.
     fn gap(&self, first: &str, last: &str) -> Option<Place> {
         let place = self.leaves.place(first);
         let leaf = self.leaves.get(place);

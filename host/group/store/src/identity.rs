@@ -96,9 +96,9 @@ impl Boot {
         Self { number: last.map_or(0, |last| last.number) + 1, token: rand::random() }
     }
 
-    /// Whether a data directory was restored from an outdated copy. `self` identifies the last daemon start that the
-    /// directory knows of, and `known` the one that the group has recorded. True if `known` is later, or has the same
-    /// number but another token.
+    /// Whether a data directory was restored from an outdated copy. `self` is the last daemon start that the directory
+    /// knows of. `known` is the last start that the Raft group has recorded. True if `known` has a higher number, or
+    /// the same number but a different `token`.
     pub fn has_forgotten(self, known: Boot) -> bool {
         known.number > self.number || known.number == self.number && known.token != self.token
     }

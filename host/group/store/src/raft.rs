@@ -29,7 +29,7 @@ impl fmt::Display for Command {
     }
 }
 
-/// The result of applying an entry.
+/// The result of applying a Raft log entry to the store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// All changes were made (or the entry held none).

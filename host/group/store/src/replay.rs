@@ -18,13 +18,14 @@ const MAX_VOID: usize = 2_048;
 /// The most bytes of the log that are read at a start to rebuild the watch history.
 const MAX_READ: u64 = 2 * MAX_BYTES as u64;
 
-/// The operations on users' keys that had no effect.
+/// The operations in the Raft log that were aimed at user keys but changed nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoidOps {
-    /// The list covers only log entries after this index. For those, it has every operation on users' keys that changed
-    /// nothing.
+    /// The Raft log index after which `ops` is complete. For all later entries, `ops` lists every operation on users'
+    /// keys that changed nothing.
     after: u64,
-    /// The operations without effect, in order: each is the index of its entry and its position in the transaction.
+    /// The write operations that changed no key, in order. Each is given as the index of its Raft log entry and its
+    /// position in that entry's transaction.
     ops: VecDeque<(u64, usize)>,
 }
 
@@ -33,8 +34,8 @@ impl VoidOps {
         Self { after: revision.0, ops: VecDeque::new() }
     }
 
-    /// Drops the entries after the log index `applied` from this list of operations that changed no key. The later log
-    /// entries will be applied again, which adds their operations to the list again.
+    /// Cuts this list of operations that changed no key back to the Raft log index `applied`. Later log entries will be
+    /// applied again, and their operations are then added again.
     pub(crate) fn up_to(mut self, applied: Revision) -> Self {
         self.ops.retain(|(index, _)| *index <= applied.0);
         self.after = self.after.min(applied.0);
@@ -62,9 +63,9 @@ impl VoidOps {
         }
     }
 
-    /// Rebuilds recent key changes from the Raft log, up to the revision `applied` and oldest first. Also returns the
-    /// earliest revision from which a watch can resume with them. `created` is zero in their records, because the log
-    /// does not say when a key was created.
+    /// Rebuilds recent key changes from the Raft log, oldest first, up to the revision `applied`. Also returns the
+    /// earliest revision from which these changes let a watch resume. Each rebuilt record has `created` set to zero,
+    /// because the log does not say when a key was created.
     pub(crate) fn replay(
         &self,
         applied: Revision,

@@ -58,7 +58,8 @@ pub fn shortfall(dir: &Path, bytes: u64) -> u64 {
     size_and_free(dir).map_or(0, |(_, free)| (bytes + OVERHEAD).saturating_sub(free))
 }
 
-/// Frees reserved emergency disk space before a write that must not fail, if the disk lacks room for it.
+/// Prepares for a write of `bytes` that must not fail. If the disk lacks room for it, frees some of the reserved
+/// emergency space.
 pub fn provide(dir: &Path, bytes: u64) {
     if let missing @ 1.. = shortfall(dir, bytes) {
         draw(dir, missing);

@@ -9,11 +9,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How long purging of the Raft log is suspended after each chunk of a snapshot is sent to a member. The member has
-/// this long to take the next chunk, or to install the snapshot and catch up from the log.
+/// How long the Raft log is not purged after a snapshot chunk is sent to a member. In that time the member must fetch
+/// the next chunk, or install the snapshot and catch up from the log.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
-/// Says whether the log may be purged. Clones share it.
+/// Says whether old Raft log entries may be purged. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct LogRetention(Arc<Mutex<Option<Instant>>>);
 

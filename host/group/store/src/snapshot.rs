@@ -128,8 +128,8 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// Starts assembling on top of the state that the snapshot will replace, so that rows that both have are in memory
-    /// only once.
+    /// Starts assembling a snapshot on top of the store's current state, which the snapshot will replace. Rows that are
+    /// the same in both are then in memory only once.
     pub fn over(state: State) -> Self {
         Self { state, ..Self::default() }
     }

@@ -38,8 +38,8 @@ pub(crate) struct Changes {
     pub applied: Option<LogId>,
     /// The Raft membership as of the log entry `applied`.
     pub membership: StoredMembership,
-    /// The recent operations that changed no key, such as those of failed transactions. They must be skipped when the
-    /// history for watches is rebuilt from the log after a restart.
+    /// The recent operations in the Raft log that changed no key, such as those of failed transactions. After a
+    /// restart, the change history for watchers is rebuilt from the log, and must skip them.
     pub void: VoidOps,
 }
 

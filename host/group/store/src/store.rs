@@ -82,8 +82,8 @@ impl Store {
         self.state.read().live()
     }
 
-    /// Whose data a transaction would make larger: the users' or the daemon's own. If both grow, the users are
-    /// returned.
+    /// Which kind of stored data the transaction would make larger: user data or the daemon's own. If both grow,
+    /// returns the owner for user data.
     pub fn grown_by(&self, txn: &Txn) -> Option<Owner> {
         self.state.read().grown_by(txn)
     }

@@ -146,8 +146,8 @@ impl Watch {
         }
     }
 
-    /// Waits until any watched key may have changed since the last call, for a caller that then reads the state itself.
-    /// Such a caller cannot fall behind. When the member stops, this waits forever.
+    /// Waits until any watched key may have changed since the last call. It returns no changes: the caller reads the
+    /// state itself, and so cannot fall behind. When the member stops, this waits forever.
     pub async fn changed(&mut self) {
         if self.next().await == Err(WatchError::Closed) {
             std::future::pending::<()>().await;
@@ -163,8 +163,9 @@ impl Watch {
         self.take_next(|ring, offset| ring[offset].clone())
     }
 
-    /// Returns the next change without waiting, with its number within its revision, counted from 1. The revision's
-    /// last change has `None` instead, which tells the caller that the revision is complete.
+    /// Returns the next change without waiting, and its position among the changes of the same revision, counted
+    /// from 1. The position is `None` for a revision's last change. That tells the caller that the revision is
+    /// complete.
     ///
     /// # Errors
     /// As [`Watch::next`].

@@ -16,8 +16,8 @@ const LOOKUPS_AT_ONCE: usize = 16;
 /// How long the resolved address of a node's host name is cached. The limit matters only on Raft followers, because the
 /// leader refreshes the addresses in the background.
 const FRESH_FOR: Duration = Duration::from_secs(30);
-/// How often the leader must report again which host names it still needs resolved. A name that it has not asked for in
-/// twice this time is forgotten.
+/// The interval at which the leader must again list the host names of database nodes that it needs resolved. A name
+/// that is not listed for twice this time is dropped from the cache.
 const ROLL_CALL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]

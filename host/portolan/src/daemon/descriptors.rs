@@ -5,7 +5,7 @@
 
 use nix::sys::resource::{Resource, getrlimit};
 
-/// How many file descriptors are at least reserved for uses other than HTTP connections. Capped at half of the
+/// The minimum number of file descriptors reserved for uses other than HTTP connections. Capped at half of the
 /// process's limit.
 const LEFT: usize = 512;
 

@@ -22,9 +22,9 @@ pub(super) struct SettingsFollower {
 }
 
 impl SettingsFollower {
-    /// Creates the follower, and allows the private networks in the group's settings in addition to those in `config`.
-    /// If clients must authenticate, outbound requests may reach no other private network, because a client is then not
-    /// necessarily an administrator of this machine.
+    /// Creates a `SettingsFollower`. Outbound requests may then reach the private networks listed in the group's
+    /// settings, as well as those in `config`. If clients must authenticate, all other private networks are blocked.
+    /// Such clients are not necessarily administrators of this machine.
     pub(super) fn new(config: &mut Config) -> Self {
         let (group, is_closed) = (GroupNetworks::default(), !config.lets_all_in());
         for networks in [

@@ -35,7 +35,8 @@ pub(crate) struct Attempt {
     pub(crate) key: String,
     /// The JSON body that is sent unless the hook defines its own.
     pub(crate) description: Value,
-    /// The fencing token: the store revision at which the start of the hook's step in a site's move plan was recorded.
+    /// The fencing token of the hook call. A hook runs as a step of a site's move plan. The token is the store revision
+    /// that recorded the step's start.
     pub(crate) fence: Revision,
     pub(crate) timeout: Duration,
     pub(crate) credential: Option<Credential>,

@@ -47,8 +47,8 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     }
 }
 
-/// When a backup is restored with `mode` set to watch-only, makes its site resources (such as databases) and hooks
-/// watch-only, so that the restored Raft group neither moves those resources nor calls those hooks.
+/// Adjusts a backup that is being restored. If `mode` is watch-only, makes its site resources (such as databases) and
+/// hooks watch-only too. The restored Raft group then neither moves those resources nor calls those hooks.
 pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     if mode == Mode::Watch {
         restoration.update(SPACE, SealedResource::KEYS, |it: &mut SealedResource| {

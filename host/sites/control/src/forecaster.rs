@@ -1,4 +1,5 @@
-//! Joins the forecasts of the group, the clusters and DNS steering, in the order in which they depend on one another.
+//! Predicts the effects of losing or moving a site. It combines the predictions for the Raft group, the database
+//! clusters and DNS steering, in dependency order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -247,8 +248,8 @@ impl Forecaster {
             forecast.unknowable.extend(part.unknowable);
         }
         let mut survivors = forecast.quorum.left.clone();
-        // For a planned move, include this member among those that run the connectivity tests, even if it is at the
-        // affected site. As the leader, it carries out the first steps.
+        // For a planned move of a site, this member runs the connectivity tests too, even if it is at that site. It is
+        // the leader, so it carries out the first steps of the move.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
@@ -267,8 +268,9 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // A member's DNS and Sentinel ports must be tested by a different member. The members outside the
-            // forecast's site normally test each other. If there is only one of them, the members at that site test it.
+            // A member's DNS and Sentinel ports must be tested by a different member. The forecast assumes that one
+            // site is gone, so the members at the other sites normally test each other. If only one such member exists,
+            // the members at the gone site test it.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);
@@ -291,8 +293,8 @@ impl Forecaster {
         Ok(forecast)
     }
 
-    /// Returns test queries for the built-in DNS servers that would survive a site's loss. If there are any, removes
-    /// from `decided` the untested assumption that those servers answer.
+    /// Returns test queries for the built-in DNS servers that would survive a site's loss. `decided` holds an untested
+    /// assumption that those servers answer. If there are any queries, they replace that assumption, which is removed.
     fn name_servers(
         &self,
         decided: &mut Vec<Dependency>,
@@ -347,8 +349,8 @@ impl Forecaster {
     }
 }
 
-/// Completes the forecast of a site's loss or move, so that its lists of risks and dependencies agree: each risk is
-/// also listed as a failed dependency, and each blocking dependency as a risk.
+/// Completes the prediction of what a site's loss or move would do, by making two of its lists agree. Each risk is also
+/// listed as a failed dependency (a precondition of failover). Each blocking dependency is also listed as a risk.
 fn conclude(
     forecast: &mut Forecast,
     leader: MemberId,
@@ -380,7 +382,8 @@ fn conclude(
     forecast.dependencies.sort_by_key(|it| (it.state, it.kind));
 }
 
-/// How thoroughly to test the dependencies of a forecast that a user has requested.
+/// A user has asked what the loss or move of a site would do. Returns how thoroughly to test the systems that this
+/// depends on.
 pub(crate) fn effort_of(asks_providers: bool) -> Effort {
     if asks_providers { Effort::Full } else { Effort::Afresh }
 }
@@ -399,8 +402,9 @@ pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView
     })
 }
 
-/// Why a site's move plan must not go on, given its forecast. For a rollback, only risks of the kind `Unfit` (the
-/// target is not fit to take over) count, so that the cause of a plan's failure does not also prevent its rollback.
+/// Returns why a site's move plan must stop, judged by its predicted risks. For a rollback, only risks of the kind
+/// `Unfit` count: the target is not fit to take over. Otherwise whatever made a plan fail could also block its
+/// rollback.
 pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     let stops =
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);

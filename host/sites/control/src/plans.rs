@@ -17,8 +17,8 @@ use crate::progress::{Progress, not_possible};
 use crate::store::{PLANS, SPACE, SiteStore, forecast_key, plan_key};
 
 const STEP_TIMEOUT_MS: u64 = 300_000;
-/// How many site move plans that were carried out are kept. Proposals that were never applied are counted separately,
-/// so that they displace no report.
+/// How many executed plans for moving a site are kept. Plans that were only proposed have a separate limit, so they
+/// never push out an executed plan's report.
 const KEPT_RUNS: usize = 90;
 const KEPT_PROPOSALS: usize = 10;
 const LATEST: usize = 4;
@@ -213,8 +213,8 @@ impl Plans {
         phases.insert(Phase::Verify);
         let mut hooks = all_hooks(&self.store).await?;
         if let (Direction::Evacuate, Some(out)) = (direction, out) {
-            // An earlier evacuation of this site may already have run some phases. Leave out the hooks of those phases,
-            // unless a phase was undone since, so that nothing is moved twice.
+            // An earlier evacuation of this site may already have run the hooks of some phases. Leave those hooks out,
+            // so that nothing is moved twice. Keep them if their phase has since been undone.
             let returned = opposed.as_ref().map(begun_phases).unwrap_or_default();
             hooks.retain(|it| {
                 it.phase == Phase::Verify

@@ -30,7 +30,8 @@ pub(crate) struct SitesState {
 
 impl Document for SitesState {}
 
-/// What a step of a site's move plan has found, whether it has succeeded or not.
+/// What one step of a site's evacuation or return has found out, such as a DNS TTL to wait for. Collected even if the
+/// step fails.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) note: Option<Message>,
@@ -272,8 +273,8 @@ impl Progress {
         (step.state, step.note, step.ended_ms) =
             (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
         let text = message!("site-has-failed", "{name} has failed: {reason}", name = step.name());
-        // If the plan's safety check fails and no site is evacuated, close the plan as refused. If a site is evacuated,
-        // keep the plan open as failed, so that the operator still sees unfinished work.
+        // A failed safety check closes the evacuation or return plan as refused, if no site is evacuated. Otherwise the
+        // plan stays open as failed, so that the operator sees the unfinished work.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
             return self.refuse(reason.to_owned());
         }

@@ -26,7 +26,8 @@ pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId
     heard.map(|it| it.id).collect()
 }
 
-/// Forecasts the quorum of the group, as its leader sees it in `view`, without the `lost` members.
+/// Predicts whether the Raft group keeps its quorum without the `lost` members. `view` is the leader's view of the
+/// group.
 pub(crate) fn without(
     view: &GroupView,
     sites: &[TrafficSite],

@@ -58,8 +58,7 @@ pub struct Sites {
     pub(crate) watched: OwnWatch,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) adopter: Adopter,
-    /// Whether this instance of the service applies desired-state files, for which validation is more lenient than for
-    /// API requests.
+    /// Whether this `Sites` applies desired-state files instead of API requests. Files are validated more leniently.
     pub(crate) takes_files: bool,
 }
 
@@ -204,8 +203,8 @@ impl Sites {
         find(&self.list().await?, site).cloned()
     }
 
-    /// Forecasts the loss of one site, or of each site in turn. With `asks_providers`, the DNS providers are tested
-    /// afresh.
+    /// Predicts what would happen if `site` were lost. Without `site`, does so for each site in turn. With
+    /// `asks_providers`, the DNS providers are tested again.
     pub async fn check(
         &self,
         site: Option<&str>,

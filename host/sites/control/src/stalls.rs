@@ -13,7 +13,8 @@ use tokio::sync::watch;
 use crate::quorum::members_at;
 use crate::sites::Sites;
 
-/// The topic on which the leader asks voters for the write interruptions that they have seen. The request is empty.
+/// The message topic on which the leader asks the voters how long shards accepted no writes during a site's evacuation
+/// or return. The request is empty.
 pub(crate) const TOPIC: &str = "sites.stalls";
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
@@ -29,7 +30,8 @@ pub(crate) struct Watched {
 
 pub(crate) type OwnWatch = watch::Sender<Watched>;
 
-/// Watches for write stalls during each site evacuation or return that moves masters, until the future is dropped.
+/// Watches for periods in which database writes stall while a site's evacuation or return moves masters. Runs until the
+/// future is dropped.
 pub(crate) async fn watch(sites: &Sites) {
     let mut changes = sites.store.watch();
     loop {
@@ -66,8 +68,8 @@ pub(crate) async fn watch(sites: &Sites) {
     }
 }
 
-/// Returns the evacuation or return plan whose write downtime this member should measure. `None` unless a plan that
-/// moves masters is open and this member is a voter.
+/// Returns the site evacuation or return in progress, so that this member can measure how long it interrupts database
+/// writes. `None` if its plan moves no masters, or if this member is not a Raft voter.
 async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     let (store, member) = (&sites.store, &sites.store.member);
     let open = store.state(Stale).await?.1.open_plan;
@@ -75,12 +77,12 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     Ok(plan.filter(|it| it.steps.iter().any(|it| it.kind == StepKind::MoveMasters)))
 }
 
-/// Returns the longest write downtime of any shard during an evacuation or return, and whether any member measured from
-/// the start.
+/// Returns the longest time for which any shard refused writes during a site's evacuation or return. The flag says
+/// whether any member measured from the start of that move.
 ///
-/// Each voter reports the longest downtime that it saw. Among the voters that measured from the start, the lowest
-/// figure is used, because a voter's own network trouble can inflate its figure. Voters at the evacuated site are asked
-/// only if there are no others.
+/// Each Raft voter reports the longest downtime that it saw. The lowest report is used, because a voter's own network
+/// trouble can inflate its figure. Voters that measured from the start take precedence. Voters at the evacuated site
+/// are asked only if there are no others.
 pub(crate) async fn longest(
     sites: &Sites,
     plan: &Plan,

@@ -21,8 +21,8 @@ pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
 /// The key prefix of event journals: `resource/NAME` for a site resource, and `site/NAME` for a site's loss hooks.
 pub const EVENTS: &str = "sites/events/";
-/// The store key prefix for tracking which hooks were already called after a site went down. There is one key per down
-/// site, if any such hooks are configured.
+/// The store key prefix for the record of which hooks have run since a site went down. Each down site has one key, if
+/// any hooks for a site's loss are configured.
 pub(crate) const LOSSES: &str = "sites/losses/";
 pub(crate) const RUNNER: &str = "sites/runner";
 
@@ -103,8 +103,8 @@ impl SiteStore {
         all.into_iter().map(|(name, stored)| Ok((name, stored?))).collect()
     }
 
-    /// Whether every member's release can read the results of failover precondition checks (the evidence) in site
-    /// forecasts and reports. Only then may those results be stored.
+    /// Whether the results of failover precondition checks may be stored in the predictions and reports for sites. That
+    /// requires every member to run a release that can read them.
     pub(crate) fn keeps_evidence(&self) -> bool {
         self.member.has_feature(Feature::Evidence)
     }

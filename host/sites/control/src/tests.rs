@@ -68,8 +68,8 @@ impl Stage {
         stage
     }
 
-    /// Simulates a change of leader: drops the leader's work at any point, and starts it again with nothing but the
-    /// store.
+    /// Simulates a change of leader. Aborts the leader's task wherever it is, and starts a new one that has only the
+    /// stored state.
     fn lead_anew(&mut self) {
         self.leader =
             Some(AbortOnDropHandle::new(tokio::spawn(self.sites.clone().run(Default::default()))));

@@ -28,14 +28,14 @@ pub(crate) const PING: &str = "sites.ping";
 /// is longer than any such test takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
-/// The timeout for calling a site resource's plugin, or an operator's check hook, while testing whether a site could
-/// fail over.
+/// The timeout for calling outside code during a test of whether a site could fail over. That code is an operator's
+/// check hook, or the plugin for a resource such as a database.
 const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
 /// The minimum time between two tests of the same DNS provider or hook. Within it, even an explicit request gets the
 /// cached result.
 const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
-/// How long the result of a failed test of a third party's server is reused by periodic forecasts. `REUSED_IF_PROVEN`
-/// applies to a successful one.
+/// How long the periodic failover readiness check reuses a failed test of an external server, such as a DNS provider.
+/// `REUSED_IF_PROVEN` is the same for a passed test.
 const REUSED_IF_FAILED: Duration = Duration::from_secs(15);
 const REUSED_IF_PROVEN: Duration = Duration::from_secs(600);
 
@@ -94,14 +94,16 @@ pub(crate) struct Hearing {
     pub(crate) listeners: BTreeMap<MemberId, Listeners>,
 }
 
-/// The cached result of a forecast's test that contacted a third party's server.
+/// The cached result of a test against a third party's server. Such tests help to predict what the loss or move of a
+/// site would do.
 struct Remembered {
     at: Instant,
     effort: Effort,
     finding: Finding,
 }
 
-/// Runs a forecast's tests on this member, and asks other members to run them.
+/// Runs the tests that predict whether a site's loss or move would go well. It runs them on this member, and asks other
+/// members to run them too.
 pub(crate) struct Witness {
     pub(crate) store: SiteStore,
     pub(crate) traffic: Arc<dyn Traffic>,
@@ -112,15 +114,15 @@ pub(crate) struct Witness {
     pub(crate) remembered: Memory,
 }
 
-/// The cached results of a forecast's tests that contact third parties. It is locked while such tests run, so that
-/// concurrent requests share one run.
+/// The cached results of the failover readiness tests that contact external servers. The cache is locked while such
+/// tests run, so that concurrent requests share one run.
 #[derive(Default)]
 pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
 impl Witness {
-    /// Runs the failover readiness tests in `needs` and collects the results. Most run on each of the `survivors`, the
-    /// members that would outlive the site's loss. Some run only on this member. The members in `others` only report
-    /// their listening addresses.
+    /// Runs the tests in `needs`, which show whether failover would work after a site's loss, and collects the results.
+    /// `survivors` are the members that would outlive that loss. Most tests run on each of them, and some only on this
+    /// member. The members in `others` only report their listening addresses.
     pub(crate) async fn hear(
         &self,
         needs: Vec<Need>,
@@ -165,7 +167,7 @@ impl Witness {
         Hearing { dependencies, unknowable, listeners: ports.collect() }
     }
 
-    /// Runs one of a forecast's tests on all voters, and returns whether it fails for a majority of them.
+    /// Runs one failover readiness test on every Raft voter. Returns whether it fails on a majority of them.
     pub(crate) async fn fails_for_most(&self, trial: Trial) -> bool {
         let voters = self.store.member.voters();
         let asked = voters.iter().map(|id| {
@@ -228,7 +230,8 @@ impl Witness {
             Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
         });
         for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
-            // If the DNS provider's request quota had no room for a new test, keep the last result.
+            // A finding without an age means that the test was skipped to save the DNS provider's request quota. Keep
+            // the last real result in that case.
             if finding.age_ms.is_some()
                 || remembered.get(trial).is_none_or(|it| it.finding.age_ms.is_none())
             {

@@ -43,8 +43,8 @@ impl AddressBook {
         self.site_of(text).is_some_and(|it| is_same_site(it, site))
     }
 
-    /// Returns a warning if `subject` is assumed to be outside `site` although its `address` belongs to `site`. If the
-    /// site is lost, `subject` might then be lost too. `localhost` is ignored, because every machine has it.
+    /// `subject` is assumed to be outside `site`, and so to survive the loss of that site. Returns a warning if its
+    /// `address` belongs to `site` after all. `localhost` is ignored, because every machine has it.
     pub fn contradiction(
         &self,
         subject: &Message,

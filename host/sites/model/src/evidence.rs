@@ -1,8 +1,8 @@
 //! What the recovery from a site's loss depends on, and the evidence for it.
 //!
-//! The forecast of a site's loss lists each precondition for recovery (a [`Need`]) with the test (a [`Trial`]) that
-//! would prove it. Members run the tests, and a precondition together with their results ([`Finding`]s) becomes a
-//! [`Dependency`]. A precondition that no member has tested is unproven.
+//! A prediction of a site's loss lists the preconditions for recovery. Each is a [`Need`], and has a test (a [`Trial`])
+//! that would prove it. Members run the tests and report [`Finding`]s. A precondition with its findings is a
+//! [`Dependency`]. If no member has tested it, it is unproven.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ pub enum Proof {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDependencyGrounds")]
 pub enum Grounds {
-    /// The precondition for failover rests on the operator's word, and nothing has verified it.
+    /// The operator has stated that this precondition for failover holds. Nothing has verified it.
     Stated,
     /// The precondition for failover was judged from a setting or a server's own report, without a test.
     Read,
@@ -74,7 +74,8 @@ pub enum Grounds {
 pub enum DependencyKind {
     /// A majority of the voters is left, and they reach one another.
     Quorum,
-    /// Everything that is configured to be at another site really is elsewhere, judging by its address.
+    /// A precondition for failover: everything configured to be at another site really is elsewhere, judging by its IP
+    /// address.
     Placement,
     /// A precondition for failover: the health checks notice that the site is down.
     Detection,
@@ -84,7 +85,7 @@ pub enum DependencyKind {
     Provider,
     /// A precondition for failover: a name server for the zone remains after the site is lost.
     NameServers,
-    /// No static DNS record, which failover does not change, points to the site.
+    /// A precondition for failover: no static DNS record points to the site. Failover does not change static records.
     Records,
     /// The quotas of the store and the providers have room for the changes.
     Quota,
@@ -135,8 +136,8 @@ impl Dependency {
         Self { rests_on: Some(grounds), ..self }
     }
 
-    /// Converts a failed or unverified precondition for failover to a risk. `None` if it was verified to hold. Only the
-    /// risk kinds that 0.2.0 clients know are used.
+    /// Converts this failover precondition to a risk if it has failed or is unverified. `None` if it was verified to
+    /// hold. Uses only the risk kinds that clients of release 0.2.0 know.
     pub fn risk(&self) -> Option<Risk> {
         use DependencyKind as Kind;
         let kind = match (self.state, self.kind) {
@@ -173,15 +174,15 @@ impl From<&Risk> for Dependency {
     }
 }
 
-/// The checks of failover preconditions that one part of Portolan, such as DNS steering or the clusters, contributes to
-/// the prediction of what a site's loss or move would cause.
+/// The failover preconditions that one subsystem reports, such as DNS steering or the cluster manager. They go into the
+/// prediction of what a site's loss or move would cause.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// The preconditions for failover that the leader has evaluated from its stored data, without a test.
     pub decided: Vec<Dependency>,
     /// The preconditions for failover that members still have to verify with a live test.
     pub needs: Vec<Need>,
-    /// The things that the forecast depends on, but that Portolan has no way to check.
+    /// The preconditions for a site's failover that Portolan has no way to check.
     pub unknowable: Vec<Message>,
 }
 
@@ -190,7 +191,7 @@ pub struct Evidence {
 pub struct Need {
     pub kind: DependencyKind,
     pub subject: Message,
-    /// The statement that is proven if the test succeeds.
+    /// The precondition for failover that is proven if the test `trial` succeeds, as a sentence.
     pub claim: Message,
     pub trial: Trial,
 }
@@ -212,8 +213,9 @@ impl Need {
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
         let is_disputed =
             findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
-        // If members get different results from a test of what clients would see, report the precondition for failover
-        // as unproven, not as failed: clients may well reach a standby site that one member cannot reach.
+        // Several members run the same test of what clients would see. If their results differ, report this
+        // precondition for failover as unproven, not as failed. Clients may well reach a standby site that one member
+        // cannot reach.
         let is_about_clients = matches!(
             self.trial,
             Trial::Check(_) | Trial::Unchecked { .. } | Trial::Visit(_) | Trial::Port { .. }

@@ -56,13 +56,13 @@ pub struct Scenario {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteForecast")]
 pub struct Forecast {
-    /// The scenario that the forecast assumes.
+    /// The event whose effects are predicted, such as the loss of a site.
     pub scenario: Scenario,
     /// When the forecast was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Everything that would not recover from the site's loss, or would not move with the site. An empty list means
-    /// that the scenario is safe. For a loss, preconditions that could not be verified are listed too, with the kind
-    /// `unknown`. They do not block an evacuation or a return.
+    /// Everything that would not recover if the site were lost, or would not move in its evacuation or return. An empty
+    /// list means that the scenario is safe. For a loss, the list also has preconditions that could not be verified,
+    /// with the kind `unknown`. Those do not block an evacuation or a return.
     pub risks: Vec<Risk>,
     /// The ISP lines in DNS that move to other sites.
     pub lines: Vec<LineMove>,
@@ -73,15 +73,15 @@ pub struct Forecast {
     pub resources: Vec<ResourceMove>,
     /// The state of the Raft group without the site's members or, for a return, with them.
     pub quorum: QuorumForecast,
-    /// Everything that the scenario depends on: first the failed dependencies, then the unproven ones, then the proven
-    /// ones.
+    /// The conditions that the forecast loss or move of a site depends on. Failed ones come first, then unproven ones,
+    /// then proven ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<Dependency>,
-    /// Further things that the scenario depends on, but that Portolan cannot know.
+    /// Other things that affect the outcome of this predicted site loss or move, but that Portolan cannot check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknowable: Vec<Message>,
-    /// Set only when a site's loss is predicted: when that site was last evacuated without `force`, according to the
-    /// evacuation plans that are still stored. Milliseconds since 1970.
+    /// When this site was last evacuated without `force`, in milliseconds since 1970. Only evacuation plans that are
+    /// still stored count. Set only in the prediction of a site's loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_evacuated_ms: Option<u64>,
 }
@@ -109,7 +109,7 @@ pub struct LineMove {
     pub from: Vec<String>,
     /// The sites that serve the ISP line after the move.
     pub to: Vec<String>,
-    /// The number of DNS services whose ISP line moves.
+    /// The number of DNS services for which this ISP line moves to other sites.
     pub count: usize,
     /// The names of the DNS services whose ISP line moves. A very large evacuation or return plan keeps only the first
     /// ones.
@@ -146,8 +146,8 @@ pub struct MasterMove {
     /// The site of the replica that takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_site: Option<String>,
-    /// How far the replica that takes over is currently behind, in `lag_unit`. A loss of the site loses this data, and
-    /// a planned move waits for it.
+    /// How far the replica that takes over is currently behind its master, in `lag_unit`. If the master's site is lost,
+    /// this much data is lost. A planned move waits for the replica to catch up.
     pub lag: u64,
     /// The unit of `lag`: `writes` for Kvrocks, `bytes` for Redis and Valkey.
     pub lag_unit: String,
@@ -198,7 +198,7 @@ pub struct Risk {
     pub kind: RiskKind,
     /// The service, shard, provider or site that is at risk.
     pub subject: Message,
-    /// What would happen, and what to do about it.
+    /// What would go wrong if the site were lost or moved, and what the operator can do about it.
     #[serde(flatten, with = "message_with_id")]
     #[schemars(with = "message_with_id::Fields")]
     pub message: Message,
@@ -240,6 +240,7 @@ pub enum RiskKind {
     /// The site or the replica that should take over is not fit to do so, a hook cannot be called, or a recovery
     /// objective is missed.
     Unfit,
-    /// A condition that the forecast depends on has no evidence, or cannot be read.
+    /// Portolan cannot tell whether something needed for recovery would work. There is no evidence for it, or its state
+    /// cannot be read.
     Unknown,
 }

@@ -41,13 +41,12 @@ pub enum Occasion {
     Evacuate,
     /// The hook runs when an evacuated site returns to service.
     Return,
-    /// The hook runs once after the unplanned loss of a site: in the phase `traffic` once the site's ISP lines have
-    /// moved to other sites, or in the phase `data` once its database masters have. The hook's field `when` must be
-    /// `after`.
+    /// The hook runs once after the unplanned loss of a site. In the phase `traffic`, it runs when the site's ISP lines
+    /// have moved elsewhere. In the phase `data`, it runs when the site's database masters have moved. The hook's field
+    /// `when` must be `after`.
     Loss,
-    /// The hook is a readiness check. It is called with `GET` whenever Portolan predicts the effects of a site's loss
-    /// or move, and a failure is reported as a risk. In a plan that moves the site, the hook runs before the phase that
-    /// it is configured for.
+    /// The hook is a readiness check. Portolan calls it with `GET` whenever it predicts the effects of a site's loss or
+    /// move, and reports a failure as a risk. During an actual move, the hook runs before its configured phase.
     Check,
 }
 

@@ -65,8 +65,8 @@ pub struct PlanRequest {
     pub order: Option<Order>,
     /// Moves only the site's DNS lines: database masters and Raft leadership stay. Not for a return.
     pub traffic_only: bool,
-    /// Moves the site in spite of forecast risks, leaves in place whatever cannot move, and skips hooks that cannot be
-    /// called. Even a forced plan never gives up a write.
+    /// Evacuates or returns the site even if risks are predicted. Whatever cannot move stays in place, and hooks that
+    /// cannot be called are skipped. Even a forced move never discards a database write.
     pub force: bool,
     /// How long each step of the site's move, other than hooks, may take: a second to a day. If left out, five minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -162,7 +162,7 @@ pub struct Plan {
     pub scenario: Scenario,
     /// Whether the site's DNS lines or the masters move first.
     pub order: Order,
-    /// Whether the site's move goes on in spite of forecast risks.
+    /// Whether the site's evacuation or return goes ahead even if Portolan predicts risks.
     pub force: bool,
     /// How long each step of the site's move, other than hooks, may take.
     pub step_timeout_ms: u64,
@@ -226,7 +226,7 @@ pub struct Report {
     /// The longest time for which a shard or a site resource took no writes. Left out if none was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_stall: Option<Stall>,
-    /// Where the outcome differs from the forecast.
+    /// How the outcome of the site's move differs from what was predicted before it.
     pub differences: Vec<Message>,
     /// The preconditions that the site's move relied on although they had not been verified.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -250,7 +250,7 @@ pub struct Stall {
     pub cluster: ClusterName,
     /// The shard's index in its cluster.
     pub shard: usize,
-    /// How long the shard accepted no writes. This is either the time from the order to stop the old master until the
-    /// new master had taken over, or the time during which probes found no master that accepts writes.
+    /// How long the shard accepted no writes, measured in one of two ways. One is from the order to stop the old master
+    /// until the new master had taken over. The other is the time during which probes found no writable master.
     pub duration_ms: u64,
 }

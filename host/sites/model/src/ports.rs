@@ -1,9 +1,9 @@
 //! What moving a site needs from DNS steering and from the clusters.
 //!
-//! Each method that changes something may be repeated, also by another leader and after it was cancelled halfway. Each
-//! implementation stores what a site's return needs before anything moves. The caller retries a call that fails with a
+//! Any method that changes something may be called again, even by another leader or after being cancelled halfway.
+//! Before anything moves, each implementation stores what it needs to bring the site back. The caller retries after a
 //! [transient](SitesError::is_transient) error until the step's time is up. Methods run on the leader unless they say
-//! otherwise. They write through the handle that `through` was given, which fences off former leaders.
+//! otherwise. They write through the store handle passed to `through`, which rejects writes from former leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,14 +46,15 @@ pub struct TrafficSite {
     pub lines: Vec<ServedLine>,
 }
 
-/// Where a cluster's masters should be, according to the DNS services that are configured to run at the same site as
-/// those masters.
+/// The sites at which a database cluster's masters should be. They are derived from the DNS services that are
+/// configured to run at the same site as those masters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Followers {
     /// The candidate sites for the cluster's masters, best first. Healthy sites that currently serve the associated DNS
     /// services come before standby sites.
     pub sites: Vec<String>,
-    /// The sites at which every DNS service associated with the cluster is down, so that masters should move away.
+    /// The sites where all DNS services that belong to this database cluster are down. The cluster's masters should
+    /// move away from these sites.
     pub down: BTreeSet<String>,
 }
 
@@ -76,8 +77,8 @@ pub struct TrafficForecast {
     pub lines: Vec<LineMove>,
     /// The DNS lines that would not move or recover, and why.
     pub risks: Vec<Risk>,
-    /// The preconditions for the DNS failover, such as a working provider and standby site, with their results or
-    /// pending tests.
+    /// What the DNS failover depends on, such as a working provider and a site that can take over. Each item has a test
+    /// result or a pending test.
     pub evidence: Evidence,
 }
 
@@ -127,11 +128,12 @@ pub trait Traffic: Send + Sync {
     /// The addresses of all sites.
     async fn addresses(&self) -> Result<AddressBook, SitesError>;
 
-    /// Runs the tests on which the prediction of a site's loss or move relies: either several tests of health checks,
-    /// or one test of a DNS provider. Returns a result for each test. May be called on any member.
+    /// Runs tests that help to predict the effects of losing or moving a site. `trials` holds either several tests of
+    /// health checks, or one test of a DNS provider. Returns a result for each test. May be called on any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
-    /// The tests that would prove that the sites to which these DNS lines move really serve the application.
+    /// `moves` sends ISP lines to other sites. Returns the tests that would prove that those sites really serve the
+    /// application.
     async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError>;
 
     /// How long resolvers may still cache an outdated answer that points to a site.
@@ -141,8 +143,9 @@ pub trait Traffic: Send + Sync {
     /// assigned to their new sites in the store.
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError>;
 
-    /// Waits at most a few seconds until the DNS lines have moved and the name servers give the new answers. Returns
-    /// how long resolvers may keep an older answer. With `force`, a line that no other site can serve may stay.
+    /// Waits at most a few seconds until the ISP lines have moved to their new sites and the name servers give the new
+    /// answers. Returns how long resolvers may cache an older answer. With `force`, a line may stay at its old site if
+    /// no other site can serve it.
     async fn verify(
         &self,
         scenario: &Scenario,
@@ -153,12 +156,12 @@ pub trait Traffic: Send + Sync {
     /// One sentence for each DNS line that ended up at other sites than the forecast expected.
     async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError>;
 
-    /// Returns the preferred sites for each cluster's masters, based on the DNS services that must run at the same site
-    /// as them. The result is cached.
+    /// Returns the preferred sites for each cluster's masters. They are derived from the DNS services that must run at
+    /// the same site as those masters. The result is cached.
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError>;
 
-    /// Writes the current sites of each cluster's masters to the store, so that DNS services can point to the same
-    /// sites. Clusters that no DNS service follows are removed from that data.
+    /// Stores the sites at which each cluster's masters now run, so that DNS services can point to the same sites.
+    /// Deletes that entry for clusters that no DNS service follows.
     async fn follow(&self, sites: &DataSites) -> Result<(), SitesError>;
 }
 
@@ -176,8 +179,8 @@ pub trait Data: Send + Sync {
     /// nothing changes.
     async fn locate(&self, book: &AddressBook) -> Result<(), SitesError>;
 
-    /// Predicts which masters would fail over or move in `scenario`. Unless `effort` is `Routine`, the nodes are probed
-    /// again first, provided that there are few.
+    /// Predicts which database masters would fail over or move in `scenario`, such as the loss of a site. If there are
+    /// few nodes and `effort` is not `Routine`, probes them again first.
     async fn forecast(
         &self,
         scenario: &Scenario,
@@ -186,11 +189,12 @@ pub trait Data: Send + Sync {
         effort: Effort,
     ) -> Result<DataForecast, SitesError>;
 
-    /// Runs a forecast's tests of database nodes, and returns a result for each. May be called on any member.
+    /// Tests the database nodes that a site's failover would rely on, and returns one result per test. May be called on
+    /// any member.
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding>;
 
-    /// Probes the shards that have a node at the site. While a shard accepts no writes, reports that stall again and
-    /// again with its length so far. May be called on any member.
+    /// Watches whether the shards with a node at the site accept writes. While a shard does not, calls `note`
+    /// repeatedly with the length of the stall so far. May be called on any member.
     async fn watch_writes(&self, scenario: &Scenario, note: &(dyn Fn(Stall) + Send + Sync));
 
     /// For an evacuation, hands the site's masters over without data loss and drains its nodes. For a return, undoes
@@ -215,16 +219,16 @@ pub trait Data: Send + Sync {
         since_ms: u64,
     ) -> Result<Vec<Message>, SitesError>;
 
-    /// Makes each of these database clusters prefer, in a failover, the sites of the DNS services that follow its
-    /// masters, and clears that preference in all other clusters. Returns the sites of each cluster's masters. No node
-    /// is contacted, and the call is nearly free while nothing changes.
+    /// Sets the preferred failover sites of these database clusters, and clears the preference of all other clusters.
+    /// Each prefers the sites of the DNS services that follow its masters. Returns the sites of each cluster's masters.
+    /// No node is contacted, and the call is nearly free while nothing changes.
     async fn follow(
         &self,
         followers: &BTreeMap<ClusterName, Followers>,
     ) -> Result<DataSites, SitesError>;
 
-    /// Moves a cluster's healthy masters after its application: if the associated DNS services are down at a master's
-    /// site, hands that master over to the site that now serves them. A master stays if that site has no up-to-date
-    /// replica, or if automatic failover is off.
+    /// Keeps a cluster's masters at the same site as the application that uses them. If the cluster's DNS services are
+    /// down at a healthy master's site, hands that master over to the site that now serves them. A master stays if that
+    /// site has no up-to-date replica, or if automatic failover is off.
     async fn join_followers(&self, cluster: &str, followers: &Followers) -> Handovers;
 }

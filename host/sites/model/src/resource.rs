@@ -102,8 +102,8 @@ pub struct InstancePlace {
     /// The site of the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The IP address of this server of the resource (such as a database). DNS services that point to the resource
-    /// publish it while this server is the active one.
+    /// The IP address of this server, one of several that run a resource such as a database. While this server is the
+    /// active one, DNS services that point to the resource publish this address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
 }

@@ -13,8 +13,8 @@ use crate::resource::LossRule;
 /// A site resource (such as a database) counts as down once no instance has been active for this many milliseconds. The
 /// delay allows for a switchover by the database's own failover manager, which takes some seconds.
 const DOWN_AFTER_MS: u64 = 5_000;
-/// After Portolan has asked for a move, a site resource counts as down only once no instance has been active for this
-/// many milliseconds.
+/// The grace period, in milliseconds, after Portolan has asked to move a site resource (such as a database). The
+/// resource counts as down only after having no active instance for this long.
 const MOVE_TAKES_MS: u64 = 30_000;
 
 /// The role of an instance of a site resource, such as a database.
@@ -111,20 +111,22 @@ pub struct ResourceState {
     pub error: Option<Message>,
     /// When an observation was last stored. Milliseconds since 1970.
     pub observed_ms: u64,
-    /// The move to another instance that an operator or the `on_loss` rule has ordered, until that move has ended.
+    /// The pending order to make another instance of this resource (such as a database) active. It comes from an
+    /// operator or from the `on_loss` rule, and is cleared when the move ends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<MoveOrder>,
     /// Why the last ordered move of the site resource has failed, or why the `on_loss` rule orders none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
-    /// Set if the last ordered move may have lost data. It says how far the move's target was behind.
+    /// Set if the last requested move of the resource (such as a database) may have lost data. It says how far behind
+    /// the instance that took over was.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Message>,
     /// When the plugin was last asked to move the site resource, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
     /// When the resource (such as a database) was last seen to switch to another primary server, in milliseconds
-    /// since 1970. From feature level 4.
+    /// since 1970. Set only once all members support feature level 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
     /// The instance to which the site resource moves back when its evacuated site returns.
@@ -138,8 +140,8 @@ impl Document for ResourceState {}
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceOrder")]
 pub struct MoveOrder {
-    /// The name of the target instance or site. If left out, Portolan has given the order itself after the loss of the
-    /// active instance (`on_loss` is `automatic`), and any instance will do.
+    /// The name of the target instance or site. If absent, any instance will do. That is the case when Portolan orders
+    /// the move itself, after the active instance is lost (`on_loss` is `automatic`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// Whether the move goes ahead in spite of any problem that the plugin has found.
@@ -148,7 +150,7 @@ pub struct MoveOrder {
     pub at_ms: u64,
 }
 
-/// The instance of a site resource that was active when its site was evacuated.
+/// Remembers which instance of a site resource, such as a database, was active before its site was evacuated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceHome")]
 pub struct Home {
@@ -210,12 +212,13 @@ impl ResourceState {
         self.instances.iter().find(|it| it.name == name)
     }
 
-    /// The site resource's instance that was last seen as the only active one. DNS records point to it.
+    /// The instance of this site resource (such as a database) that was last seen as the only active one. DNS records
+    /// point to it.
     pub fn last_active(&self) -> Option<&Instance> {
         self.instance(self.active.as_deref()?)
     }
 
-    /// The instances that report being active.
+    /// The instances of this site resource that report their own role as active.
     pub fn claimants(&self) -> impl Iterator<Item = &Instance> {
         self.instances.iter().filter(|it| it.role == InstanceRole::Active)
     }
@@ -249,7 +252,8 @@ impl ResourceState {
             Err(error) => return Self { error: Some(error), ..after },
         }
         let is_inactive = after.claimants().next().is_none();
-        // If the clock was set back, restart the wait before an automatic promotion.
+        // A standby instance is promoted automatically after the resource has been inactive for a while. If the clock
+        // was set back, restart that wait.
         after.inactive_since_ms =
             is_inactive.then(|| self.inactive_since_ms.unwrap_or(now_ms).min(now_ms));
         if let Some(active) = after.sole_active().map(|it| it.name.clone()) {

@@ -16,8 +16,9 @@ use crate::ports::ClusterName;
 pub enum Trial {
     /// Pings another member.
     Member(MemberId),
-    /// Tests the connection to a hook's HTTP server. A request is sent only if the hook is a check, which is meant to
-    /// be called when the loss or move of a site is predicted.
+    /// Tests the connection to the HTTP server of a hook (a call that is made when a site is moved). Only a hook that
+    /// is marked as a check also gets a request. Such a hook is meant to be called while predicting the loss or move of
+    /// a site.
     Hook {
         /// The hook's name.
         name: String,
@@ -34,7 +35,8 @@ pub enum Trial {
         /// The DNS name of a service, which the test reads at the DNS provider.
         name: String,
     },
-    /// Has the plugin observe a site resource, and checks that an instance answers.
+    /// Tests a site resource, such as a database that is active at one site. Its plugin reads the resource's state, and
+    /// an instance must answer.
     Resource {
         /// The name of the site resource to test.
         name: String,
@@ -45,7 +47,7 @@ pub enum Trial {
     Check(String),
     /// Tests a standby site that has no health check of its own, by running another site's check against its address.
     Unchecked {
-        /// The site without a check.
+        /// The standby site to test, which has no health check of its own.
         site: String,
         address: IpAddr,
         /// The site whose health check is borrowed to test the standby site, which has no check of its own. `None` if
@@ -77,7 +79,7 @@ pub enum Trial {
         /// switched off on the testing member.
         is_automatic: bool,
     },
-    /// Checks that a replica receives its master's writes.
+    /// A failover readiness test: checks that a replica receives its master's writes.
     Link {
         cluster: ClusterName,
         /// The address of the replica.
@@ -89,8 +91,8 @@ pub enum Trial {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
-        /// Whether the replica was the master before its site was evacuated. If so, this test, which compares the
-        /// replica with the current master, fails only if the replica has too little capacity.
+        /// Whether the replica was the master before its site was evacuated. The test compares the replica with the
+        /// current master. For such a replica, it fails only if the replica has too little capacity.
         is_returning: bool,
     },
 }
@@ -147,7 +149,7 @@ pub enum Effort {
 /// The result of one failover readiness test, as run by one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Whether the test has proven the dependency, has failed, or has shown neither.
+    /// The outcome of a failover readiness test: the tested thing works, it fails, or the test could not tell.
     pub state: Proof,
     /// What was found, as a sentence. A successful test may leave this empty, and the statement that it proves is then
     /// shown.

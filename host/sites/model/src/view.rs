@@ -17,7 +17,7 @@ use crate::window::Window;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WholeSite")]
 pub struct SiteView {
-    /// The site's code in DNS steering, or the site name that nodes have.
+    /// The site's name: its code in DNS steering, or the site name set on its database nodes.
     pub name: String,
     /// Whether the site is up, and no operator has drained it or forced it down.
     pub is_healthy: bool,
@@ -136,8 +136,8 @@ pub struct WindowView {
 /// What the status needs to know of sites.
 #[derive(Debug, Clone, Default)]
 pub struct SitesStatus {
-    /// The sites whose loss could leave a service or a shard without recovery. Empty while there is only one site, or a
-    /// site is out of service.
+    /// The sites whose loss could cause an outage that a service or a shard would not recover from. Empty if there is
+    /// only one site, and while any site is out of service.
     pub at_risk: Vec<Readiness>,
     /// The site that is out of service.
     pub evacuation: Option<Evacuation>,

@@ -86,7 +86,7 @@ fn judge_slack(body: &str, mask: Masker<'_>) -> Result<(), Rejection> {
     }
 }
 
-/// Reads a body with an error code that is 0 for success.
+/// Checks a webhook's JSON response by its error code, where 0 means success.
 fn judge_code(
     body: &str,
     fields: &[&str],

@@ -43,7 +43,7 @@ impl Pace {
     }
 }
 
-/// A point in time for each chat bot. Entries in the past are dropped.
+/// Maps each chat bot to a time for its rate limit, such as the end of a pause. Entries in the past are dropped.
 type Moments = HashMap<[u8; 32], Instant>;
 
 /// Tracks the recent messages to each chat bot, to enforce its rate limit.
@@ -51,7 +51,7 @@ type Moments = HashMap<[u8; 32], Instant>;
 pub(crate) struct RateLimiter {
     /// When each bot's token bucket is full again.
     rested: Mutex<Moments>,
-    /// The end of the pause that each bot has requested.
+    /// For each chat bot, the time until which its service has asked Portolan to stop sending messages.
     paused: Mutex<Moments>,
 }
 

@@ -31,7 +31,7 @@ use crate::webhook::{Webhook, WebhookFormat};
 /// How many bytes of an answer are read.
 const MAX_ANSWER: usize = 16 * 1024;
 
-/// How messages are sent.
+/// The timeout and retry settings for sending alerts to webhooks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SendOptions {
@@ -197,8 +197,8 @@ impl Sender {
         self.notifiers.plugins.as_ref()
     }
 
-    /// Checks a webhook against its plugin, if it has one: against `version`, or else the running version. Sends
-    /// nothing.
+    /// Validates a webhook's settings with the plugin that delivers its messages, if it uses one. Uses the plugin
+    /// version `version`, or else the running one. Sends nothing.
     pub async fn check(
         &self,
         webhook: &Webhook,

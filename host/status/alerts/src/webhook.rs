@@ -195,8 +195,8 @@ impl WebhookSpec {
         }
     }
 
-    /// Replaces the masked secrets of a plugin with the stored ones. The client key and the credentials are not kept if
-    /// the plugin changes.
+    /// Replaces the masked secrets in a submitted webhook with their stored values. The stored client key and
+    /// credentials are not reused if the webhook switches to another plugin.
     fn unmask(
         &mut self,
         plugin: &str,
@@ -270,9 +270,9 @@ impl Webhook {
         })
     }
 
-    /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`],
-    /// [`Webhook::secret`] and credentials. Every value is taken literally, even the word `set`, which in a request
-    /// means "keep the stored secret".
+    /// Parses a webhook from the store. `document` is the JSON of its [`Webhook::view`], with the decrypted
+    /// [`Webhook::url`], [`Webhook::secret`] and credentials. Every value is taken literally. That includes the word
+    /// `set`, which in a request means "keep the stored secret".
     pub fn stored(name: &str, document: Value) -> Result<Self, WebhookError> {
         Self::read(name, document, |_| Ok(()))
     }

@@ -63,7 +63,7 @@ pub enum Condition {
     Up,
     /// The site, service, line or shard fails its clients.
     Down,
-    /// An operator has evacuated or drained the site, service, line or shard.
+    /// Planned downtime: an operator has evacuated or drained the site, service, line or shard.
     Planned,
 }
 
@@ -78,10 +78,10 @@ pub(crate) struct History {
     /// stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) label: Option<String>,
-    /// The changes as space-separated numbers, newest first, so that the last days can be read without the rest. Each
-    /// number is `4 * ms + condition`, where `ms` is the time since 1970 for the newest change, and the time until the
-    /// next change for the others. The newest change may be in the future, because an outage ends when its cached
-    /// answers expire.
+    /// The changes of availability, as space-separated numbers. The newest comes first, so that the last days can be
+    /// read without the rest. Each number is `4 * ms + condition`. For the newest change, `ms` is the time since 1970;
+    /// for the others, it is the time until the next change. The newest change may be in the future, because an outage
+    /// ends only when cached DNS answers expire.
     changes: String,
 }
 
@@ -167,8 +167,8 @@ impl Gaps {
         self.spans.iter().copied().find(|it| (it.0..it.1).contains(&at_ms))
     }
 
-    /// Goes back from `now_ms` until `length_ms` of monitored time has been covered, skipping the gaps in monitoring,
-    /// and returns the time reached.
+    /// Returns the start of the period that ends at `now_ms` and contains `length_ms` of monitored time. Gaps in
+    /// monitoring do not count towards that length.
     pub(crate) fn observed_before(&self, now_ms: u64, length_ms: u64) -> u64 {
         self.spans.iter().rev().fold(now_ms.saturating_sub(length_ms), |at_ms, gap| {
             if gap.1 > at_ms { at_ms.saturating_sub(gap.1 - gap.0) } else { at_ms }

@@ -13,7 +13,8 @@ use crate::ledger::LineMove;
 const MAX_STEPS: usize = 30;
 /// Failures at one site or host that begin within this time of one another count as having one cause.
 const TOGETHER_MS: u64 = 30_000;
-/// How long an incident must be without new events before it is closed or, if it is urgent, reported to webhooks.
+/// How long an incident must have no new events before it is closed. An urgent incident is reported to webhooks after
+/// the same quiet time.
 const QUIET_MS: u64 = 3_000;
 /// An incident that affects clients, or that Portolan has acted on, is reported to webhooks after this long at the
 /// latest, even if new events keep coming.
@@ -21,8 +22,8 @@ const LATEST_MS: u64 = 20_000;
 /// An incident that affects no client is announced only if it lasts this long, so that restarts of replicas and
 /// followers cause no alert.
 const LASTS_MS: u64 = 15_000;
-/// How long clients must have been served again before that improvement is announced for an incident that is still
-/// open.
+/// While an incident is still open, its clients may be served again. That improvement is announced only after it has
+/// lasted this long.
 const RELIEF_MS: u64 = 30_000;
 /// An incident that keeps coming back ends only when nothing has happened in it for this long.
 const FLAPPING_QUIET_MS: u64 = 120_000;
@@ -61,7 +62,7 @@ pub struct Case {
     /// Whether this incident keeps recurring: several incidents with the same cause ended shortly before it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_flapping: bool,
-    /// The incident's current impact, and since when this leader has seen that severity.
+    /// The incident's current impact, and the time at which this Raft leader first saw it at that severity.
     #[serde(skip)]
     present: (Effect, u64),
     /// String tags for this incident. `ns/c` and `ns/c shard 0` name an involved cluster or shard. The prefix `stalled`
@@ -75,8 +76,8 @@ pub struct Case {
     pub(crate) changed_ms: u64,
     /// When one of the incident's failures last ended, in milliseconds since 1970.
     pub(crate) recovered_ms: u64,
-    /// For each move of a DNS line: when it was last logged in the incident, and for how many services. If more
-    /// services make the same move soon afterwards, that log entry's count is raised instead of adding another entry.
+    /// For each move of an ISP line to other sites: when the incident last logged it, and for how many services. More
+    /// services may make the same move soon afterwards. They raise that log entry's count and add no new entry.
     moves: BTreeMap<String, (u64, usize)>,
 }
 
@@ -180,8 +181,8 @@ impl Case {
         }
     }
 
-    /// Adds an action or a loss to the incident. Only the first of each kind for each database triggers an
-    /// announcement.
+    /// Adds a step to the incident, such as an action that Portolan took or a loss of data. Only the first step of each
+    /// kind for each database triggers a notification.
     pub(crate) fn act(&mut self, at_ms: u64, kind: StepKind, text: Message, now_ms: u64) {
         self.is_urgent = true;
         if self.is_open() {
@@ -228,8 +229,8 @@ impl Case {
         marked.filter_map(|it| it.split(' ').next()).collect()
     }
 
-    /// Updates the incident's current impact on users. If its severity stays different from that in the last alert for
-    /// long enough, another alert is triggered.
+    /// Updates the incident's current impact on users. Triggers another alert if the severity differs from that of the
+    /// last alert for long enough.
     pub(crate) fn feel(&mut self, effect: Effect, now_ms: u64) {
         let severity = effect.severity;
         let since_ms = if severity == self.present.0.severity { self.present.1 } else { now_ms };

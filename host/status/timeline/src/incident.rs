@@ -44,8 +44,8 @@ pub struct Incident {
     /// When the last of the affected shards took writes again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable_ms: Option<u64>,
-    /// When the last failure ended. Left out while the incident lasts, and until the DNS lines have returned to their
-    /// site.
+    /// When the incident's last failure ended. Absent until the incident is over and the ISP lines have returned to
+    /// their usual site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
     /// The number of services whose DNS answers pointed to a dead server.

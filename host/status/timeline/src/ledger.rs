@@ -58,8 +58,8 @@ impl Document for Head {}
 /// How far an event log, such as a cluster's, has been copied into the timeline.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Copied {
-    /// The store revision at which the event log that is being copied into the timeline was created. If this changes,
-    /// the log was recreated, and copying restarts from its beginning.
+    /// The store revision at which the source event log was created. Its entries are being copied into the timeline. If
+    /// the revision changes, the log was recreated, and copying starts again from its beginning.
     created: Revision,
     position: u64,
 }
@@ -76,8 +76,8 @@ pub struct Ledger {
     now_ms: u64,
     clock_ms: u64,
     head: Head,
-    /// The ID of the newest timeline entry at the last check of the limit on the number of entries. It decides when the
-    /// next check is due.
+    /// The number of timeline entries is checked against its limit from time to time. This is the ID of the newest
+    /// entry at the last check. It decides when the next check is due.
     counted_entry: u64,
     /// The incidents that are open or recent.
     cases: BTreeMap<u64, Case>,
@@ -86,8 +86,8 @@ pub struct Ledger {
     conditions: BTreeMap<Subject, (u64, Condition)>,
     changed_cases: BTreeSet<u64>,
     changed_histories: BTreeMap<Subject, History>,
-    /// The pending writes, in the order in which they were made. With that order, a leader that dies halfway through
-    /// storing them can cause duplicate records, but no missing ones.
+    /// The timeline's pending store writes, in the order in which they were made. If the leader dies halfway through
+    /// storing them, this order can cause duplicate records but never missing ones.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
     /// Whether to store each incident's impact on users. This is allowed only once all members run a release that can
@@ -173,8 +173,8 @@ impl Ledger {
         self.put(keys::copied(space, key), &Copied { created, position });
     }
 
-    /// Deletes the positions up to which event logs were copied into the timeline, for the logs below `prefix` that no
-    /// longer exist.
+    /// For each event log, the timeline stores how far it has copied that log. This deletes the stored positions of
+    /// logs that no longer exist, under the key prefix `prefix`.
     pub fn forget_deleted(&mut self, space: Space, prefix: &str) {
         let (own, state) = (keys::copied(space, prefix), &self.state);
         let source = |key: &str| format!("{prefix}{}", &key[own.len()..]);

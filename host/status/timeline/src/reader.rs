@@ -156,8 +156,8 @@ impl Timeline {
         (unread.into(), member.watch(SPACE, keys::ENTRIES, self.0.revision()))
     }
 
-    /// The last `limit` incidents with a number below `before`; with `only_open`, those that have not ended, and with
-    /// `service`, those that concern it.
+    /// Returns the last `limit` incidents whose number is below `before`. `only_open` keeps only those that have not
+    /// ended. `service` keeps only those that affect that service.
     pub fn incidents(
         &self,
         before: Option<u64>,
@@ -202,8 +202,8 @@ impl Timeline {
         load::<OpenTrouble>(&self.0, &keys::open(kind, subject)).map(|it| it.since_ms)
     }
 
-    /// A page of the availability of the matching services, sites, lines and shards. `unobserved_ms` is the time since
-    /// which this member has known no leader, if it knows none; the time after that counts as not monitored.
+    /// Returns one page of availability figures for the matching services, sites, ISP lines and shards. `unobserved_ms`
+    /// is set if this member knows no leader, and says since when. The time after that counts as not monitored.
     pub fn availability(
         &self,
         filter: &AvailabilityFilter<'_>,
@@ -248,8 +248,8 @@ impl Timeline {
     }
 }
 
-/// Whether an incident affects a service. If the incident has too many services to name them all, a service also counts
-/// if it went down between the incident's start and its detection.
+/// Whether an incident affects a service. An incident may affect too many services to list them all. An unlisted
+/// service then counts if it went down between the incident's start and its detection.
 fn concerns(incident: &Incident, service: &str, history: &History) -> bool {
     let onset = incident.began_ms..=incident.detected_ms;
     incident.service_names.iter().any(|it| it == service)

@@ -28,8 +28,8 @@ pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<Me
     });
 }
 
-/// Removes the reports that members at an evacuated site are down, and returns those members. If the group has no
-/// quorum, nothing is removed, because those members are then needed.
+/// Members at an evacuated site are expected to be down. Removes the problem reports about them from `troubles`, and
+/// returns those members. Removes nothing if the Raft group has no quorum, because it then needs those members.
 pub(crate) fn silence_group(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,

@@ -212,9 +212,9 @@ impl StatusMonitor {
         }
     }
 
-    /// The problems that a Raft follower exports as Prometheus gauges. A follower at an evacuated site does not report
-    /// being cut off from the group, because that is expected during maintenance. The other members report it if the
-    /// quorum is affected.
+    /// The problems that a Raft follower exports as Prometheus gauges. A follower at an evacuated site omits that it is
+    /// cut off from the group, because that is expected during maintenance. The other members still report the missing
+    /// follower if the quorum is affected.
     async fn own_troubles(&self) -> Vec<Trouble> {
         let mut troubles = group::own(&Report::own(&self.domains).await);
         if let (Some(sites), _) =
@@ -231,8 +231,8 @@ impl StatusMonitor {
         let lasting = self.lasting.lock().clone();
         let confirmed = self.domains.steering.troubles().await?;
         let sites = site_alarms::read(&self.domains.sites).await;
-        // Read the incidents after the troubles, so that every trouble that belongs to an incident finds that incident
-        // in the list.
+        // Read the incidents after the current problems. Then the list has every incident that one of those problems
+        // belongs to.
         let bulletin = self.recorder.bulletin().await;
         Ok(Findings { confirmed, sites, lasting, bulletin })
     }

@@ -10,8 +10,8 @@ use crate::domains::sites;
 /// How long a problem must last before it is reported. Shorter ones, such as a member that restarts or a node that
 /// loads its data, go away by themselves.
 pub(crate) const LASTS_MS: u64 = 15_000;
-/// How long a trouble's start time is remembered after it was last seen. After a longer gap, the trouble may have ended
-/// and begun again.
+/// How long the start time of a reported problem is remembered after the problem was last seen. After a longer gap, it
+/// may have ended and begun again.
 const REMEMBERED_MS: u64 = 30_000;
 
 /// Whether problems of this kind are already debounced by the code that detects them, as DNS and site problems are.
@@ -29,8 +29,8 @@ pub(crate) fn is_of_sites(kind: &str) -> bool {
 pub(crate) struct Onsets(BTreeMap<(TroubleKind, String), (u64, u64)>);
 
 impl Onsets {
-    /// Sets each problem's start time to the earliest of three times: the start time that the problem already has, the
-    /// time `recorded` in the timeline, and the time at which this member first saw the problem.
+    /// Sets each problem's start time to the earliest that is known. The candidates are its current start time, the
+    /// time `recorded` in the timeline, and the time when this member first saw it.
     pub(crate) fn date(
         &mut self,
         troubles: &mut [Trouble],

@@ -59,8 +59,8 @@ const BRIDGED_MS: u64 = 5_000;
 /// How long the webhook notifier waits for the next update of the timeline.
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
-/// Trouble kinds that the timeline recorder does not copy from the status, because it detects them sooner itself or
-/// takes them from evacuation plans.
+/// The kinds of problem that the timeline recorder does not copy from the daemon's status. It detects them sooner by
+/// itself, or takes them from site evacuation plans.
 const OWN_KINDS: [TroubleKind; 8] = [
     TroubleKind::ResourceDown,
     TroubleKind::SiteDown,
@@ -75,7 +75,8 @@ const OWN_KINDS: [TroubleKind; 8] = [
 pub(crate) struct Recorder {
     presence: Presence,
     inheritance: Inheritance,
-    /// The latest summary of incidents for the webhook notifier, and the start time of the recording step that made it.
+    /// The latest summary of incidents, from which webhook alerts are sent. The time is the start of the timeline
+    /// update that produced the summary.
     bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
 }
 
@@ -107,7 +108,7 @@ impl Recorder {
     /// it.
     pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
         let last = self.presence.last(member);
-        // After a restart, keep reporting the time during which monitoring was down until a leader has stored that gap
+        // A restart leaves a gap in which nothing was monitored. Keep reporting that gap until a leader has stored it
         // in the timeline.
         let observes = last.leader.is_some() && leads_with_quorum(member);
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)

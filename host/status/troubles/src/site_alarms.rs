@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use crate::domains::sites::{evacuated, moving, troubles};
 use crate::onsets::LASTS_MS;
 
-/// An evacuation or return plan is reported for at least this many milliseconds, so that the notifier's periodic check
-/// cannot miss a quick plan.
+/// A site's evacuation or return is reported for at least this many milliseconds. Otherwise the periodic check for
+/// alerts could miss a quick one.
 const SHORTEST_PLAN_MS: u64 = 10_000;
 /// The time limit for reading the alarms of sites, so that they do not delay the alarms of other subsystems.
 const READ_WITHIN: Duration = Duration::from_secs(1);
@@ -22,12 +22,13 @@ pub(crate) struct SiteAlarm {
     /// The last store revision at which the site's problem existed. Webhooks that were created after this revision are
     /// not alerted about the problem.
     pub(crate) until: Revision,
-    /// Everything that would not recover from the loss of the site that this alarm is about. `None` if the site has
-    /// more such risks than the status lists.
+    /// The risks of losing this alarm's site: each is something that would not recover from the loss. `None` if there
+    /// are more than the status lists.
     pub(crate) risks: Option<Vec<Risk>>,
 }
 
-/// The problems and notices of whole sites that are due to be sent to webhooks. `None` if they cannot be read.
+/// Reads the problems and notices that concern whole sites and are due to be sent to webhooks. `None` if they cannot be
+/// read.
 pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
     let reading = async {
         // Read the sites' status first and the finished evacuation plans second. In the reverse order, a plan that

@@ -88,7 +88,7 @@ impl Webhooks {
         Ok((self.open(name, &stored.document)?.view(), stored.modified))
     }
 
-    /// Creates or replaces a webhook. Secrets with the value `set` stay as they are.
+    /// Creates or replaces a webhook. A secret given as the literal string `set` keeps its stored value.
     pub async fn put(
         &self,
         name: &str,

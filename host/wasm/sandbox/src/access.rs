@@ -20,10 +20,10 @@ use crate::{Grants, Plugin};
 /// default, the binding connects directly and uses the daemon's sandbox options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Access {
-    /// The proxy for all HTTP requests and DNS messages of the binding.
+    /// The proxy for all HTTP requests and DNS messages that the plugin sends with these settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Proxy>,
-    /// The CA certificates that the binding trusts for its hosts, in PEM. If set, no others are trusted.
+    /// The CA certificates to trust for the hosts that the plugin contacts, in PEM. If set, no others are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
     /// The TLS client certificate that the binding presents to its hosts, with its chain, in PEM.
@@ -56,7 +56,7 @@ impl AccessError {
 }
 
 impl Plugin {
-    /// Validates a binding's connection settings for this plugin, without sending anything.
+    /// Validates the connection settings of an account that is configured for this plugin, without sending anything.
     ///
     /// # Errors
     /// If a field is invalid, or refers to a credentials file that this member has never been able to read. The error

@@ -13,15 +13,15 @@ pub(crate) struct Binding {
     pub(crate) grants: Arc<Grants>,
     /// The settings as the JSON text that the plugin receives.
     pub(crate) settings: String,
-    /// The result of checking the binding's settings and credentials against the plugin's manifest. The check runs only
+    /// Whether the configured settings and credentials match what the plugin's manifest requires. This is checked only
     /// once.
     pub(crate) fits: Result<(), BindingError>,
     pub(crate) guard: Guard,
     /// The storage behind the plugin interface `portolan:plugin/cache`. It is kept in memory and never written to disk.
     pub(crate) cache: Expiring<256, 4096>,
     pub(crate) zones: ZoneHandles,
-    /// Limits this binding to three quarters of the plugin's concurrent calls, so that an account whose service hangs
-    /// cannot block other bindings.
+    /// Limits this configured account to three quarters of the plugin's concurrent calls. An account whose service
+    /// hangs then cannot block the plugin's other accounts.
     pub(crate) slots: Arc<tokio::sync::Semaphore>,
 }
 

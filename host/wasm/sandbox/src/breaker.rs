@@ -23,7 +23,7 @@ struct Breaker {
     open_until: Option<Instant>,
 }
 
-/// The state of an open breaker.
+/// The state of a circuit breaker that is open, and so refuses calls to its plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Open {
     pub(crate) failures: u32,

@@ -68,7 +68,8 @@ impl OwnCode {
         Ok(Self(bytes))
     }
 
-    /// Accepts bytes that [`OwnCode::with_digest`] returned. `None` if the digest no longer matches.
+    /// Restores compiled code from bytes that [`OwnCode::with_digest`] returned. `None` if the digest in those bytes no
+    /// longer matches the code.
     pub(crate) fn checked(bytes: Vec<u8>) -> Option<Self> {
         let (digest, code) = bytes.split_at_checked(DIGEST_BYTES)?;
         (xxh3_128(code).to_be_bytes() == digest).then_some(Self(bytes))

@@ -228,8 +228,8 @@ async fn instance(
     let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
     let result_bytes = inner.sandbox.options.result_bytes;
     store.call_hook(move |mut store, hook| {
-        // Wasmtime has a single size limit for all data copied out of a plugin. So set it each time to the limit for
-        // what is copied next: the arguments of a host call, or the plugin's result.
+        // Wasmtime has one size limit for all data copied out of a plugin, but Portolan needs two. One is for the
+        // arguments of a host call, and one for the plugin's result. So set the right limit before each copy.
         store.set_hostcall_fuel(match hook {
             CallHook::ReturningFromWasm => result_bytes,
             _ => host_call_bytes,

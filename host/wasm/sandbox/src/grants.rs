@@ -1,4 +1,4 @@
-//! What an operator grants to one binding of a plugin: hosts, credentials, settings.
+//! What an operator grants to one configured use of a plugin (a "binding"): hosts, credentials and settings.
 //!
 //! Anything that is not granted here is forbidden. A plugin's manifest only *requests*.
 
@@ -37,7 +37,7 @@ pub struct Grants {
     /// The login for the binding's proxy, as `USER:PASSWORD`.
     #[serde(default)]
     pub proxy_login: Option<SecretString>,
-    /// The private key of the binding's client certificate, in PEM.
+    /// The private key, in PEM, of the client certificate that is configured for the plugin.
     #[serde(default)]
     pub client_key: Option<SecretString>,
     /// If set, records the binding's HTTP exchanges.
@@ -54,7 +54,7 @@ impl Grants {
     }
 }
 
-/// A destination to which a binding may send requests: a scheme, a host and a port.
+/// A destination to which a configured plugin may send requests: a scheme, a host and a port.
 ///
 /// As text: `[http://|https://|dns://]host[:port]`. The default scheme is `https`, and the default
 /// port is that of the scheme. A host that begins with `*.` covers every name below it. As an
@@ -71,7 +71,8 @@ pub struct HostGrant {
     port: u16,
 }
 
-/// A grant exactly as the operator wrote it, so that it can be shown again unchanged.
+/// A host that a plugin may contact, exactly as the operator wrote it. Keeping this form lets it be shown again
+/// unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,

@@ -14,8 +14,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::meter::processor_time;
 
-/// Once a call has used more CPU time than this on its caller's thread, all later calls of that plugin start on a
-/// sandbox thread.
+/// The CPU time that a plugin call may use on its caller's thread. Once a call exceeds it, all later calls of that
+/// plugin start on a sandbox thread.
 const BRIEF: Duration = Duration::from_millis(5);
 
 /// Runs the calls of one plugin.

@@ -51,7 +51,8 @@ enum Algorithm {
     Sha256,
 }
 
-/// The HMAC chain of interface version 0.1.0, which has a single credential and no encodings.
+/// A chain of HMACs that signs a request, as defined in version 0.1.0 of the plugin interface. That version has a
+/// single credential and no encodings.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 struct HmacChain {

@@ -165,7 +165,8 @@ pub(crate) fn quoted(text: &str) -> String {
     const COMMAND: [&str; 4] =
         ["tograntit", "portolandnsprovider", "portolanwebhook", "portolansiteresource"];
     let text = one_line(text);
-    // Compare only letters, so that spaces or invisible characters cannot hide the command.
+    // Search only the letters of the text, so that spaces or invisible characters cannot disguise an entry of
+    // `COMMAND`.
     let letters = text.char_indices().filter(|(_, c)| c.is_ascii_alphabetic());
     let (places, letters): (Vec<usize>, String) =
         letters.map(|(at, c)| (at, c.to_ascii_lowercase())).unzip();

@@ -66,8 +66,8 @@ pub struct Manifest {
     /// Limits that the plugin requests for its calls. They can only lower the daemon's limits.
     #[serde(default)]
     pub limits: LimitAsks,
-    /// The quotas that the service publishes. The daemon keeps the requests of each binding within
-    /// all of them.
+    /// The API rate limits that the remote service publishes. The daemon keeps the requests of each configured account
+    /// within all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates: Vec<Rate>,
     /// Additional quotas that apply only to certain kinds of request.

@@ -98,8 +98,8 @@ impl Plugin {
 }
 
 impl Plugins {
-    /// The plugin `name` as a migration policy. `binding` is the name of the cluster, for messages,
-    /// logs and the circuit breaker.
+    /// Returns the plugin `name` as a policy that plans slot migrations. `binding` is the name of the cluster that uses
+    /// it, for messages, logs and the circuit breaker.
     pub fn policy(&self, name: &str, binding: &str) -> Result<MigrationPolicy, NoPolicy> {
         let name = name.to_owned();
         let known = || match &*self.policies() {

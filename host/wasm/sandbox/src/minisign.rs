@@ -19,8 +19,8 @@ const PURE: &[u8] = b"Ed";
 const HASHED: &[u8] = b"ED";
 const TRUSTED: &str = "trusted comment: ";
 
-/// The size of a secret key, followed by the byte ranges of its fields. The encryption parameters and the checksum are
-/// only used with a password.
+/// The size of a minisign secret key, in bytes. The constants below are the byte ranges of its fields. The encryption
+/// parameters and the checksum are only used with a password.
 const SECRET_BYTES: usize = 158;
 const ENCRYPTION: Range<usize> = 2..4;
 const CHECKSUM_TYPE: Range<usize> = 4..6;

@@ -43,8 +43,8 @@ pub struct SandboxOptions {
     /// For `https`: a PEM file of certificates to trust in addition to the operating system's, for
     /// services with a private certificate authority. Read once, at start.
     pub extra_ca_file: Option<PathBuf>,
-    /// The directory below which bindings may name files with rotating credentials. If unset, no such files are
-    /// allowed.
+    /// The directory under which a plugin's configuration may name files with rotating credentials. If unset, no such
+    /// files are allowed.
     pub credentials_dir: Option<PathBuf>,
     /// Per call: lines of log output, including stdout and stderr. Further lines are dropped and
     /// counted.

@@ -170,8 +170,8 @@ impl Plugin {
         );
         let slots = sandbox.options.plugin_concurrency;
         Arc::new(Binding {
-            // Invalid settings become an empty string. The plugin never sees it, because `fits` holds an error in that
-            // case and every call is refused.
+            // If the settings are invalid, use an empty string. The plugin never sees it: `fits` then holds the
+            // validation error, and every call is refused.
             settings: self.settings(&grants.settings).unwrap_or_default(),
             fits,
             grants,

@@ -231,8 +231,8 @@ impl Plugins {
         self.file_of(digest).is_some() || self.shared.included_with(digest).is_some()
     }
 
-    /// Selects `version` as the version of its plugin that runs. The selection applies only while [`Trust`] reports
-    /// some trusted version for that plugin.
+    /// Makes `version` the running version of its plugin. This choice has an effect only while [`Trust`] lists a
+    /// trusted version of that plugin.
     pub fn choose(&self, version: Plugin) {
         let name = version.manifest().name.clone();
         let before = self.get(&name);
@@ -286,8 +286,8 @@ impl Shared {
         versions.find(|it| it.digest() == digest).cloned()
     }
 
-    /// Returns the `Trust` that has to approve a changed plugin file before it replaces the loaded version. `None` if
-    /// no approval is needed: no `Trust` is set, or nothing has been loaded from the file yet.
+    /// Returns the `Trust` that must approve a new version of this plugin file before it is loaded. Returns `None` if
+    /// no `Trust` is set, or if no version of the file is loaded yet.
     fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
         let files = self.files.lock();
         files.get(file)?.loaded.as_ref()?;
@@ -341,8 +341,8 @@ impl Shared {
                 None => uncompiled.push((name, checked)),
             }
         }
-        // Queue the smallest components first. The queue sorts only those that have to wait, so a large component
-        // queued first would start ahead of them.
+        // Queue the smallest plugins for compilation first. The queue sorts only those that have to wait, so a large
+        // plugin that is queued first would start before the small ones.
         uncompiled.sort_by_key(|(_, checked)| checked.inspected.size);
         for (name, checked) in uncompiled {
             self.compile(name, checked, Urgency::Spare);
@@ -379,7 +379,8 @@ impl Shared {
         if compiling.is_some_and(|it| it.inspected.digest == inspected.digest) {
             return None;
         }
-        // A new version of a file keeps the file's priority over other files with the same plugin name.
+        // If several files declare the same plugin name, the first one wins. A file keeps its place in that order when
+        // its content changes.
         let claim = file.claim(&inspected.manifest.name).unwrap_or(next);
         // Dropping the previous compile task cancels the compilation of the file's old content.
         file.compiling = None;

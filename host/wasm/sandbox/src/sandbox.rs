@@ -272,8 +272,8 @@ impl Ticker {
                 if state.running.load(Ordering::Acquire) == 0 {
                     thread::park();
                 }
-                // Sleep for one tick even if the plugin call that woke this thread has ended, so that a series of short
-                // calls does not wake the thread once per call.
+                // Each plugin call wakes this timer thread if it is parked. Sleep for a full tick even if that call has
+                // already ended. Otherwise a series of short calls would wake the thread once per call.
                 thread::sleep(TICK);
                 engine.increment_epoch();
             }

@@ -52,8 +52,8 @@ impl Schema {
     /// Fills in the defaults and validates the settings. Returns the completed settings, or the first error. Null
     /// stands for `{}`.
     ///
-    /// JSON Schema does not require a default to be valid, so settings that are valid as given are never refused. An
-    /// invalid default is left out, and all defaults are left out if they are invalid in combination.
+    /// JSON Schema allows a default to be invalid. Such a default must not cause valid settings to be refused, so it is
+    /// left out. If the defaults are invalid only in combination, all of them are left out.
     pub(crate) fn complete(&self, given: &Value) -> Result<Value, BindingError> {
         let given = match given {
             Value::Null => json!({}),

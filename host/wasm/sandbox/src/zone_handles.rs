@@ -42,8 +42,8 @@ impl ZoneHandles {
         result
     }
 
-    /// Drops a zone's cached handle after any error except throttling, because services report a deleted zone's id in
-    /// many different ways.
+    /// Drops the cached provider id (handle) of a zone after any error except throttling. DNS services report the id of
+    /// a deleted zone with many different errors.
     pub(crate) fn failed(&self, zone: &str, error: &ProviderError) {
         if !matches!(error, ProviderError::Throttled { .. }) {
             self.0.remove(zone);

@@ -6,20 +6,21 @@ use portolan_types::{Message, ToMessage as _};
 
 use crate::{PluginTrust, PluginsError};
 
-/// Makes the group trust a plugin's running version when a provider, webhook or similar is first configured to use it.
-/// `Adopter::default()` does nothing.
+/// Records a plugin's running version as trusted by the group, at the plugin's first use. That is when a provider,
+/// webhook or similar is first configured with it. `Adopter::default()` does nothing.
 #[derive(Clone, Default)]
 pub struct Adopter(pub(crate) Option<PluginTrust>);
 
 impl Adopter {
-    /// A copy of this adopter that writes to the store through the given member handle.
+    /// Returns a copy that writes to the replicated store through `member`, another handle to the local Raft member.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self(self.0.as_ref().map(|it| it.through(member)))
     }
 
-    /// Makes the Raft group trust the plugin's running version. Call it before storing the provider or webhook that
-    /// uses the plugin (`user`, such as `the provider ali`), so that only the version with which it was checked runs.
+    /// Records the plugin's running version as trusted by the Raft group. Call it before storing a provider or webhook
+    /// that uses the plugin. That way, only the version that checked its settings will run. `user` describes that
+    /// provider or webhook, such as `the provider ali`.
     ///
     /// # Errors
     /// Any error of the store, or the error that `refusal` makes from a message for the operator. The plugin must not
@@ -33,8 +34,8 @@ impl Adopter {
         let Some(trust) = &self.0 else {
             return Ok(());
         };
-        // Run this as a side effect, which a dry run skips, because trusting a plugin version also saves its component
-        // to a file and makes the sandbox run it.
+        // Use `side_effect`, so that a dry run skips this. Trusting a plugin version does more than write to the store:
+        // it saves the component to a file, and makes the sandbox run it.
         let Some(version) = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten() else {
             return Ok(());
         };

@@ -34,8 +34,8 @@ fn records(state: &State) -> impl Iterator<Item = (String, Trusted)> {
 /// The outcome of restoring a backup's trusted plugins.
 #[derive(Default, Serialize)]
 pub struct RestoredPlugins {
-    /// The plugins for which the restore uses the version bundled with this program, because that version supersedes
-    /// the one that the backup names.
+    /// The plugins that are restored in the version bundled with this program. That version supersedes the one in the
+    /// backup.
     pub succeeded: Vec<String>,
     /// The plugins that an operator has to install again.
     pub missing: Vec<String>,

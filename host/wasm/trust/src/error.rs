@@ -66,7 +66,7 @@ pub enum PluginsError {
     #[error("only a minority of the voters has the component now, so nothing was changed: {holders}", holders = holders(.0))]
     #[message("plugin-only-minority-voters-component-now")]
     Minority(Vec<Holder>),
-    /// No member has the component.
+    /// No member has the plugin's WebAssembly file.
     #[error("no member has the component; install it again ({0})")]
     #[message("plugin-no-member-component", reason)]
     Lost(Message),

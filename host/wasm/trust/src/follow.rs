@@ -131,9 +131,10 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Removes the components that no trust record refers to.
+    /// Deletes the stored WebAssembly files that are neither a plugin's trusted version nor its previous one.
     async fn clean(&self) -> Result<(), PluginsError> {
-        // Use a linearizable read: after a restart, this member may not have applied any records yet.
+        // Use a linearizable read. Just after a restart, this member's local store may still lack the records of
+        // trusted plugins.
         let records = self.records(Consistency::Linearizable).await?;
         let named = records.values().flat_map(|it| [Some(it.digest), it.previous]);
         let named: BTreeSet<Digest> = named.flatten().collect();
@@ -145,8 +146,8 @@ impl PluginTrust {
         .await
     }
 
-    /// The leader's work: adds trust records for plugins that are in use without one, as earlier releases left them,
-    /// and upgrades included plugins.
+    /// The leader's background task for plugins. It adds a trust record for each plugin that is in use without one, as
+    /// earlier releases left them. It also upgrades the plugins that are bundled with the program.
     async fn lead(&self, term: CancellationToken, worker: Worker) {
         let settling = async {
             loop {

@@ -51,8 +51,8 @@ impl VersionDiff {
         Self::between(old, new)
     }
 
-    /// What changes if a component replaces a plugin; none if the plugin's manifest is not known. Nothing is run, so
-    /// `breaks` is empty.
+    /// Describes what would change if `component` replaced the running plugin version. `None` if the running version's
+    /// manifest is not known. No plugin code is run, so `breaks` is empty.
     pub fn of_upgrade(running: &PluginStatus, component: &Inspected) -> Option<Self> {
         let old = Version {
             version: running.version.clone()?,

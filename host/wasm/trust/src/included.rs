@@ -27,10 +27,10 @@ impl PluginTrust {
         });
     }
 
-    /// After an upgrade of the program, makes the group trust the new version of each bundled plugin once all members
-    /// have it. A version that asks for more rights, or would break a configured provider or webhook, waits for an
-    /// operator's approval. If the previous version is unavailable, as after a restore, breaking a provider or webhook
-    /// is tolerated, because no other version can run.
+    /// After a program upgrade, makes the group trust the new version of each bundled plugin. This waits until all
+    /// members have that version. An operator must approve a version that asks for more rights, or that would break a
+    /// configured provider or webhook. Such breakage is tolerated if the previous version is unavailable, as after a
+    /// restore, because no other version can run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         if !self.member.has_feature(Feature::RecordAttributes) {
             return Ok(());
@@ -67,8 +67,8 @@ impl PluginTrust {
     }
 }
 
-/// Whether `new` is a later build of the plugin `old` and asks for no more rights. The two builds must have the same
-/// description and provenance, because a third-party plugin may have the same name as a bundled one.
+/// Whether `new` is a later build of the plugin `old` and asks for no more rights. Both must have the same description,
+/// homepage, source and licence, because a third-party plugin may have the same name as a bundled one.
 fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
     let (manifest, before) = (new.manifest(), old.manifest());
     let diff = VersionDiff::new(
@@ -89,8 +89,9 @@ fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
         && diff.credentials.iter().all(was_granted)
 }
 
-/// Whether `new` may replace the trusted version of a plugin whose WebAssembly file is no longer available. Only the
-/// trust record is left to compare with, so `new` must have the same kind and all the recorded credential names.
+/// Whether `new` may replace a trusted plugin version whose WebAssembly file is gone. Only the stored description of
+/// that version is left for comparison. So `new` must be the same kind of plugin, and declare every credential name in
+/// that description.
 fn stands_in(new: &Plugin, trusted: &Trusted) -> bool {
     let is_known =
         |ask: &CredentialAsk| new.manifest().credentials.iter().any(|it| it.name == ask.name);

@@ -31,7 +31,7 @@ struct ChunkRequest {
     offset: u64,
 }
 
-/// Asks a member to fetch and store a component.
+/// Asks another member to fetch and store a plugin's WebAssembly file.
 #[derive(Debug, Serialize, Deserialize)]
 struct StoreRequest {
     digest: Digest,

@@ -62,8 +62,8 @@ impl Trusted {
         }
     }
 
-    /// The feature that all members must support before this trust record may be stored, so that each of them can read
-    /// it.
+    /// The feature that all members must support before this record of a trusted plugin version may be stored.
+    /// Otherwise some member could not read it.
     pub(crate) fn feature(&self) -> Feature {
         let has_path =
             self.asks.credentials.iter().any(|ask| ask.uses.contains(&CredentialUse::Path));

@@ -91,15 +91,15 @@ impl PluginTrust {
         Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
     }
 
-    /// Registers the source of the plugins' users, such as providers and webhooks. Until then, all plugins count as
-    /// unused.
+    /// Registers the source that reports what uses each plugin, such as DNS providers and webhooks. Until then, all
+    /// plugins count as unused.
     pub fn used_by(&self, users: Arc<dyn Users>) {
         // `set` fails only if `used_by` was called before. Ignore that, because the daemon calls `used_by` only once.
         let _ = self.users.set(users);
     }
 
-    /// A handle with which providers, webhooks and other users of plugins make the group trust a plugin on first use.
-    /// It does not refer back to those users, so they can hold it without a reference cycle.
+    /// Returns a handle that marks a plugin as trusted by the Raft group on its first use. DNS providers, webhooks and
+    /// other users of plugins hold the handle. It does not refer back to them, which avoids a reference cycle.
     pub fn adopter(&self) -> Adopter {
         Adopter(Some(Self { users: OnceLock::new(), ..self.clone() }))
     }
@@ -235,8 +235,8 @@ impl PluginTrust {
     /// [`PluginsError::InUse`] if the plugin is in use. The error lists its users.
     pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
         self.check_mode()?;
-        // `load` is a linearizable read, which brings this member up to date. So the check below, that nothing uses the
-        // plugin, sees every provider or webhook that was configured before this request.
+        // `load` is a linearizable read, so it brings this member up to date. The check below looks for users of the
+        // plugin. It therefore sees every provider or webhook that was configured before this request.
         let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
         if let Some(users) = self.all_users().await?.remove(name) {
             let name = name.to_owned();
@@ -273,8 +273,8 @@ impl PluginTrust {
                 asked: name.to_owned(),
             });
         }
-        // After this linearizable read, this member knows every provider, webhook or the like that was configured to
-        // use the plugin before this request.
+        // This read is linearizable, so it brings this member's copy of the store up to date. The member then knows all
+        // users of the plugin (such as providers and webhooks) that were configured before this request.
         let before = self.load(name).await?;
         if expected.is_some() && expected != before.as_ref().map(|it| &it.document) {
             return Err(not_trusted(name));
@@ -322,8 +322,8 @@ impl PluginTrust {
             {
                 return Err(error);
             }
-            // Wait until this member has applied the new trust record, so that a follower does not read the old record
-            // and switch back to the previous version.
+            // The store records which version of the plugin is trusted. Wait until this member has applied the new
+            // record. Otherwise a Raft follower could read the old one and switch back to the previous version.
             let _ = self.load(name).await;
         }
         self.plugins.choose(version.clone());
@@ -344,7 +344,7 @@ impl PluginTrust {
         self.obtain(digest).await?;
         let trusted = Trusted::new(version, digest, by);
         match self.put(name, &trusted, Revision::ZERO).await {
-            // Another request has already stored a trust record.
+            // A concurrent request has already stored which version of this plugin is trusted.
             Err(error) if error.is_lost_race() => return Ok(()),
             settled => settled?,
         }
@@ -352,7 +352,8 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Refuses a provider plugin with record attributes while the group has older members, which could not load it.
+    /// Refuses a DNS provider plugin that uses record attributes while some Raft members run an older release. Those
+    /// members could not load it.
     fn check_level(&self, version: &Plugin) -> Result<(), PluginsError> {
         match version.has_attributes() && !self.member.has_feature(Feature::RecordAttributes) {
             true => Err(PluginsError::Upgrading),

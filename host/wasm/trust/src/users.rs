@@ -1,4 +1,4 @@
-//! The trait for finding the users of plugins, such as providers and webhooks.
+//! The trait for finding what uses each plugin, such as DNS providers and webhooks.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ use crate::error::PluginsError;
 /// handle.
 #[async_trait]
 pub trait Users: Send + Sync {
-    /// The users of each plugin that has any, such as `the provider ali`, as far as this member knows.
+    /// For each plugin that is in use, describes what uses it, such as `the provider ali`. Based on what this member
+    /// knows.
     async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError>;
 
     /// Checks a plugin version against all users of that plugin, without any network request. Returns the users for

@@ -1,4 +1,4 @@
-//! The credentials of one binding.
+//! The credentials of one configured use of a plugin, such as a DNS account.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ struct Learned {
 }
 
 impl Credentials {
-    /// Creates the credentials of a binding from the manifest's declarations (`asks`) and the values that the operator
-    /// has supplied (`given`).
+    /// Creates the credentials of one configured plugin. `asks` are the credentials that its manifest declares, and
+    /// `given` are the operator's values for them.
     pub fn new(asks: Vec<CredentialAsk>, given: BTreeMap<String, SecretString>) -> Self {
         Self { asks, given, learned: Mutex::default() }
     }
@@ -48,7 +48,8 @@ impl Credentials {
         self.learned.get_mut().mask = None;
     }
 
-    /// The names of the declared credentials that the binding has, without tokens that are due for renewal.
+    /// The names of the credentials that the plugin declares and that have a value. Tokens that are due for renewal are
+    /// left out.
     pub fn names(&self, now: Instant) -> Vec<String> {
         let tokens = &self.learned.lock().tokens;
         let is_held = |ask: &&CredentialAsk| match ask.token {
@@ -120,9 +121,9 @@ impl Credentials {
                     (pair.into(), Encoding::Base64)
                 }
             };
-            // Refuse a credential directly after an unfinished escape such as `%`. A server could decode the `%` and
-            // the start of the credential as one character, and echo the rest in a form that is no longer recognised
-            // and hidden.
+            // Refuse a credential that directly follows an unfinished escape such as `%`. A server could decode the `%`
+            // and the credential's first characters as one character. If it echoed the result, Portolan would not
+            // recognise the secret and could not mask it.
             let is_sent = matches!(purpose, Use::Header | Use::Path | Use::Query | Use::Body);
             if is_sent && ends_within_escape(&text) {
                 let text = "a credential follows an unfinished escape, such as `%` or `\\`";
@@ -162,9 +163,9 @@ impl Credentials {
 
     /// Stores a token, unless it contains another secret or a piece of one.
     ///
-    /// This check stops a plugin from making a service echo a secret where a token is expected. The plugin could then
-    /// use the secret in every way that is allowed for the token, and have it encoded repeatedly until it is no longer
-    /// recognised and hidden in responses.
+    /// Without this check, a plugin could make a service echo a secret in the place of a token. The secret could then
+    /// be used in every way that the token may be. The plugin could also have it encoded repeatedly, until Portolan no
+    /// longer recognises it and hides it in responses.
     fn learn(
         &self,
         name: &str,
@@ -204,9 +205,9 @@ impl Credentials {
 impl Learned {
     fn mask(&mut self, given: &BTreeMap<String, SecretString>) -> Arc<Mask> {
         let tokens = self.tokens.all().map(|(_, value)| value);
-        // Mask the credentials first, and the access tokens in a second pass. A plugin may be able to choose its token.
-        // In a single pass, it could then guess the start of a credential by choosing a token that overlaps it and
-        // watching what gets masked.
+        // Mask the credentials first, and the access tokens in a second pass. A plugin may be able to choose its own
+        // token. With a single pass, it could choose a token that overlaps the start of a credential. What gets masked
+        // would then tell it whether it guessed that start right.
         let both = || Arc::new(mask_of(given.values()).then(mask_of(tokens)));
         self.mask.get_or_insert_with(both).clone()
     }

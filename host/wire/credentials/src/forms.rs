@@ -15,8 +15,8 @@ const SHORTEST: usize = 4;
 /// word.
 const NO_WORD: usize = 12;
 
-/// How many characters from the middle of a twice encoded secret are searched for in responses, in place of its much
-/// longer full form.
+/// A secret that is encoded twice gets very long. So to mask it, responses are searched only for this many characters
+/// from its middle.
 const EXCERPT: usize = 32;
 
 /// The byte patterns to search for when masking secrets in a text. They do not include escaped spellings of the
@@ -24,8 +24,9 @@ const EXCERPT: usize = 32;
 #[derive(Default)]
 pub(crate) struct Forms {
     pub(crate) whole: BTreeSet<Vec<u8>>,
-    /// Search patterns for secrets that were encoded twice, in base64 or hexadecimal. Each is only an excerpt from the
-    /// middle of the encoded text, because the full texts together would be two hundred times as long as the secret.
+    /// Search patterns that find secrets which were encoded twice, in base64 or hexadecimal. Each pattern is only a
+    /// piece from the middle of the encoded text. The full texts together would be two hundred times as long as the
+    /// secret.
     pub(crate) excerpts: BTreeSet<Vec<u8>>,
 }
 
@@ -66,7 +67,7 @@ fn quoted(sent: &[u8]) -> Vec<Vec<u8>> {
         let swap = |byte: &u8| if *byte == from { to } else { *byte };
         sent.iter().map(swap).collect()
     };
-    // The value unchanged, form-decoded (`+` as a space), and form-encoded (a space as `+`).
+    // Start with three forms of the sent value: unchanged, with each `+` as a space, and with each space as a `+`.
     let mut forms = vec![sent.to_vec(), swapped(b'+', b' '), swapped(b' ', b'+')];
     forms.extend(Escaping::ALL.iter().filter_map(|it| it.undo(sent)));
     forms.extend(Escaping::Percent.undo(&swapped(b'+', b' ')));
@@ -92,7 +93,8 @@ fn encoded(sent: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
         .chain(within_base64(sent, &URL_SAFE_NO_PAD))
 }
 
-/// The base64 characters that depend only on `value`, for each of its three possible alignments within a longer text.
+/// Returns the forms that `value` takes inside a longer base64 text, one for each of its three possible alignments.
+/// Characters at the edges are left out if they also depend on neighbouring bytes.
 fn within_base64(value: &[u8], engine: &impl Engine) -> [Vec<u8>; 3] {
     [(0, 0), (1, 2), (2, 3)].map(|(offset, shared_with_before)| {
         let bytes = [&[0; 2][..offset], value].concat();

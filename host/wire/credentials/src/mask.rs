@@ -36,7 +36,7 @@ struct Pass {
 }
 
 impl Mask {
-    /// The mask for these secrets.
+    /// Builds a matcher that finds these secrets in data, so that they can be hidden.
     pub fn new<'a>(secrets: impl IntoIterator<Item = &'a [u8]>) -> Self {
         let mut forms = Forms::default();
         secrets.into_iter().for_each(|secret| forms.add(secret));
@@ -123,8 +123,8 @@ impl Pass {
         // Overlapping matches are reported in the order of their ends.
         for found in self.patterns.find_overlapping_iter(text) {
             let mut span = found.range();
-            // If only an excerpt of an encoded secret was searched for and found, mask the whole run of base64 or
-            // hexadecimal characters around it.
+            // Some search patterns are only an excerpt of an encoded secret. When one of those matches, mask the whole
+            // run of base64 or hexadecimal characters around it.
             if found.pattern().as_usize() >= self.first_excerpt && span.end > run_end {
                 let belongs = |byte: &&u8| is_encoded(**byte);
                 span.start -= text[..span.start].iter().rev().take_while(belongs).count();
@@ -137,9 +137,9 @@ impl Pass {
     }
 }
 
-/// Adds the range of a found secret to `spans`, merged with the ranges that it overlaps, so that all of them are masked
-/// in full. Dropping an overlapping match would let a plugin expose a secret by making another match end in its first
-/// character.
+/// Adds the range of a found secret to `spans`, and merges it with any ranges that it overlaps. So every secret is
+/// masked in full. If overlapping matches were dropped, a plugin could expose a secret by making another match overlap
+/// its first character.
 fn merge(spans: &mut Vec<Range<usize>>, mut span: Range<usize>) {
     while let Some(before) = spans.pop_if(|before| before.end > span.start) {
         span = span.start.min(before.start)..span.end.max(before.end);

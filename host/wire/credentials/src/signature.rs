@@ -16,11 +16,11 @@ use crate::credentials::Credentials;
 use crate::error::CredentialError;
 use crate::part::{Encoding, Part};
 
-/// The maximum number of steps in an HMAC chain.
+/// The maximum number of steps in a chain of HMACs that computes a request's signature.
 const MAX_STEPS: usize = 8;
 
-/// The most bytes that may precede a credential in the input of HMAC-MD5. Half a block leaves no room for an MD5
-/// collision.
+/// The maximum number of bytes before a credential in the input of HMAC-MD5. This is half an MD5 block, which is too
+/// short to construct a hash collision in.
 const MAX_MD5_PREFIX: usize = 32;
 
 /// A hash function.
@@ -109,9 +109,9 @@ impl Credentials {
 
     /// Builds the key or a message of an HMAC, with its credentials filled in.
     ///
-    /// With MD5, a credential after a long prefix also requires the use `digest`. An attacker who chooses the blocks
-    /// before a secret can guess its bytes one by one with MD5 collisions (the attack on APOP, CVE-2007-1558), which
-    /// the use `hmac` alone must not allow.
+    /// With MD5, a credential that follows a long prefix needs the permission `digest` as well as `hmac`. An attacker
+    /// who chooses the prefix can guess the secret byte by byte with MD5 collisions (the attack on APOP,
+    /// CVE-2007-1558). The permission `hmac` alone must not allow that.
     fn hmac_input(
         &self,
         hash: Hash,

@@ -126,8 +126,8 @@ fn take_field(body: &mut Vec<u8>, pointer: &str) -> Option<String> {
     Some(token)
 }
 
-/// Returns the part of a header's value after `prefix`, up to a cookie's attributes, and masks it. If the header occurs
-/// several times, the last value is returned.
+/// Extracts a token from the header `name`, and masks it there. The token is the text after `prefix`, without any
+/// cookie attributes. If the header occurs several times, the last token is returned.
 fn take_header(headers: &mut [Header], name: &str, prefix: &str) -> Option<String> {
     let mut token = None;
     for (_, value) in headers.iter_mut().filter(|(it, _)| it.eq_ignore_ascii_case(name)) {

@@ -5,12 +5,13 @@ use std::time::Instant;
 
 use secrecy::{ExposeSecret as _, SecretString};
 
-/// How many replaced tokens, and how many bytes of them, stay masked; beyond that the oldest is forgotten. A replaced
-/// token may still be valid, and the service may still echo it.
+/// The limits on the number and total bytes of old access tokens that are still masked as secrets. Beyond them, the
+/// oldest token is forgotten. Masking continues because a replaced token may still be valid, and the remote service may
+/// still echo it.
 const MOST_REPLACED: usize = 64;
 const REPLACED_BYTES: usize = 32 << 10;
 
-/// The tokens of one binding, by their names in the manifest.
+/// The access tokens that one configured plugin has obtained, by their names in its manifest.
 #[derive(Default)]
 pub(crate) struct Tokens {
     current: BTreeMap<String, Token>,

@@ -12,7 +12,7 @@ const MAX_DATA: usize = u16::MAX as usize;
 /// The prefix that marks record data in the generic form, which is written as hexadecimal octets (RFC 3597 §5).
 const OCTETS: &str = "\\#";
 
-/// Accepts names as they are written, with or without the trailing dot.
+/// Returns a domain name unchanged, whether or not it ends in a dot.
 pub fn as_written(name: &str) -> Result<String, String> {
     Ok(name.to_owned())
 }
@@ -48,8 +48,8 @@ fn fields(rtype: &Rtype, text: &str, names: &Names<'_>) -> Result<Vec<u8>, Strin
     let mut data = Vec::new();
     for (field, called) in rtype.fields.iter().zip(rtype.shape.split([' ', '='])) {
         (field.encode)(&mut words, names, &mut data).map_err(|why| match rtype.fields {
-            // For a content of a single word, return the field's error alone, because it already quotes the whole
-            // content.
+            // If the record's content is a single word, return the field's own error. That error already quotes the
+            // whole content.
             [_] if why.starts_with('`') && !text.contains(' ') => why,
             _ => wrong(called, &why),
         })?;

@@ -40,8 +40,8 @@ pub(crate) enum Size {
     String,
     /// The field is a domain name, which may end in a compression pointer to another part of the DNS message.
     Name,
-    /// The field's length need not be known, because the field takes the rest of the data or no compressed name can
-    /// follow it.
+    /// The field's length need not be known. Either it takes the rest of the record data, or no compressed domain name
+    /// can follow it.
     Rest,
 }
 
@@ -56,7 +56,7 @@ pub(crate) const U16: Field = field(encode_u16, decode_u16, Size::Octets(2));
 pub(crate) const NAME: Field = field(encode_name, name::take, Size::Name);
 /// A field of one or more character-strings, up to the end of the data.
 pub(crate) const TEXTS: Field = field(encode_texts, decode_texts, Size::Rest);
-/// A field of text without a length prefix, up to the end of the data.
+/// A text field that has no length prefix and extends to the end of the data.
 pub(crate) const REST: Field = field(encode_rest, decode_rest, Size::Rest);
 /// A field with one word of letters and digits, prefixed with its length.
 pub(crate) const TAG: Field = field(encode_tag, decode_tag, Size::String);

@@ -22,7 +22,7 @@ pub fn encode(name: &str) -> Option<Vec<u8>> {
     (wire.len() <= MAX_NAME).then_some(wire)
 }
 
-/// Appends the labels without the root.
+/// Appends a domain name in DNS wire format, without the root label.
 pub fn push_labels(wire: &mut Vec<u8>, name: &str) -> Option<()> {
     let mut rest = name.as_bytes();
     let mut start = wire.len();
@@ -94,8 +94,8 @@ pub fn text(wire: &[u8]) -> Option<String> {
     Some(text)
 }
 
-/// Removes the name at the front of `data`, and appends its text, with `dot` after it unless it is the
-/// root. A pointer is an error, because its target is not in `data`.
+/// Consumes a domain name in wire format from the front of `data`, and appends it to `text`. `dot` is appended too,
+/// unless the name is the root. A compression pointer is an error, because its target is not in `data`.
 pub(crate) fn take(data: &mut &[u8], text: &mut String, dot: &str) -> Option<()> {
     let begin = text.len();
     loop {

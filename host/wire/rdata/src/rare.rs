@@ -122,8 +122,9 @@ fn named(word: &str, names: &[(&str, u32)], most: u32) -> Result<u32, String> {
     }
 }
 
-/// Decodes all remaining words of a record's content with `read`. A lone `0` becomes one zero octet: people write it in
-/// a CDS or CDNSKEY record to ask the parent zone to delete the zone's DNSSEC keys, as RFC 8078 §4 originally said.
+/// Decodes all remaining words of a DNS record's content with `read`. A lone `0` becomes one zero octet. People write
+/// that in a CDS or CDNSKEY record, as RFC 8078 §4 originally said. It asks the parent zone to delete the zone's DNSSEC
+/// keys.
 fn long(
     words: &mut Words<'_>,
     read: fn(&str) -> Option<Vec<u8>>,

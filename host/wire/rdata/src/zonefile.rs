@@ -163,7 +163,7 @@ impl Reader {
         let [_, range, before @ .., content] = &line.words[..] else {
             return Err(wrong());
         };
-        // Strip the quotation marks around the content, which only keep its words together.
+        // Strip the quotation marks around the record content of a `$GENERATE` line. They only keep its words together.
         let bare = content.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         let content = bare.map_or((*content).to_owned(), |it| it.replace("\\\"", "\""));
         let (template, owner) = (format!("{} {content}", before.join(" ")), self.owner.clone());

@@ -42,7 +42,8 @@ impl Draft {
         }
     }
 
-    /// The most slots that the next move may take; 0 once the budget is used up.
+    /// The most slots that the next move of this rebalancing plan may take. 0 once the plan's budget of moves or slots
+    /// is used up.
     pub fn room(&self) -> usize {
         if self.moves_left == 0 {
             return 0;
@@ -127,7 +128,7 @@ impl Draft {
         self.reject(map, range, from, Some(to), "over-budget", text);
     }
 
-    /// Whether no move has been proposed.
+    /// Whether the rebalancing plan has no slot moves yet.
     pub fn is_empty(&self) -> bool {
         self.moves.is_empty()
     }

@@ -18,8 +18,8 @@ pub struct Share {
 /// number of bits in a float.
 const STEPS: usize = 200;
 
-/// Distributes the slots among all shards in proportion to their weights, except that a shard keeps at least `keep`
-/// slots, and gains none unless `takes` is set.
+/// Distributes the slots among all shards in proportion to their weights. Each shard keeps at least its `keep` slots,
+/// and gains slots only if its `takes` is set.
 ///
 /// Each result is rounded towards the shard's current slot count, so that the fewest slots move. The result is stable:
 /// it stays the same after some or all of the slots have moved.
@@ -35,9 +35,9 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
         }
         let slots: usize = open().map(|(_, share)| share.have).sum();
         let level = level(open().map(|(_, share)| share), slots as f64);
-        // A shard that is due more slots but cannot accept any keeps what it has, and the other shards divide the rest.
-        // This applies only if the shard is due at least one more whole slot, so that the result does not change as
-        // slots move.
+        // A shard may deserve more slots but be unable to accept any. It then keeps what it has, and the other shards
+        // divide the rest. Apply this only if the shard deserves at least one more whole slot. That keeps the result
+        // stable while slots move.
         let stuck: Vec<usize> = open()
             .filter(|(_, share)| !share.takes && due(share, level) >= (share.have + 1) as f64)
             .map(|(at, _)| at)
@@ -60,7 +60,8 @@ fn due(share: &Share, level: f64) -> f64 {
     (level * share.weight).max(share.keep as f64)
 }
 
-/// Finds the number of slots per unit of shard weight at which the slot counts due to all shards add up to `slots`.
+/// Finds how many slots a shard is due for each unit of its weight. The result makes the slots of all shards add up to
+/// `slots`.
 fn level<'a>(shares: impl Iterator<Item = &'a Share>, slots: f64) -> f64 {
     let shares: Vec<&Share> = shares.collect();
     let lightest = shares.iter().map(|share| share.weight);
@@ -83,7 +84,7 @@ fn round(shares: Vec<(usize, &Share)>, level: f64, slots: usize) -> Vec<(usize, 
     struct Seat {
         at: usize,
         goal: usize,
-        /// The highest slot count that rounding may give this shard.
+        /// The most hash slots that this shard may get when the shards' fractional shares are rounded.
         most: usize,
         has_more: bool,
         part: f64,

@@ -5,8 +5,8 @@ use super::{Draft, SlotMap, SlotRange, Why};
 /// Proposes moves until every shard has as many slots as `goals` says, or the budget is used up.
 /// `givers` are the shards that have too many, the most urgent first.
 ///
-/// The surplus slots of a shard in `givers` go to the shard that is furthest below its goal, in the longest ranges that
-/// fit. Among equally long ranges, the one that fragments the slot map least is chosen, and then the cheapest to move.
+/// Each shard in `givers` hands its surplus slots to the shard that is furthest below its goal. The longest range that
+/// fits moves first. Ties go to the range that fragments the slot map least, and then to the cheapest to move.
 pub fn spread(
     map: &mut SlotMap,
     draft: &mut Draft,

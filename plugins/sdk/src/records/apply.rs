@@ -155,8 +155,8 @@ impl<R: Records> Apply<'_, R> {
     }
 }
 
-/// The indices of the changes in the order in which to apply them: by `sets::rank`, and within a rank, the default line
-/// is written before the other lines of its name and deleted after them.
+/// Returns the indices of the changes in the order in which to apply them. They are sorted by `sets::rank` first.
+/// Within a rank, a name's default ISP line is written before its other lines, and deleted after them.
 fn order(changes: &[Change]) -> Vec<usize> {
     let goes = |change: &Change| change.after.is_none();
     let after_its_lines = |change: &Change| {

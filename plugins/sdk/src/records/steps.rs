@@ -54,8 +54,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
     let mut in_place = Vec::new();
     let mut to_withdraw = Vec::new();
     let mut missing: Vec<&RecordValue> = Vec::new();
-    // An update never enables or disables a record, so `enabled` must be the state that the record has when the update
-    // runs.
+    // An update step cannot enable or disable a DNS record. So pass as `enabled` the state that the record will be in
+    // when this step runs.
     let update = |record: &'a Record, value: &RecordValue, enabled: bool| Step::Update {
         record,
         value: RecordValue { enabled, ..value.clone() },
@@ -74,8 +74,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
                 && crate::attributes::are_met(set, Some(&value.content), &record.extras)
         });
         if !fits_set || record.value.weight != value.weight {
-            // Updates run after the steps that enable records and before those that disable records. So during its
-            // update, a record is enabled if it was enabled at the start or is to be enabled at the end.
+            // The steps run in this order: enable records, update them, disable records. So a record is enabled during
+            // its update if it starts out enabled or is to end up enabled.
             in_place.push(update(record, value, was_enabled || value.enabled));
         }
         let enabled = value.enabled;

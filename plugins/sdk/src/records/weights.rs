@@ -1,4 +1,4 @@
-//! Weights, at services that have them for addresses and CNAMEs. Pure.
+//! Handles record weights for DNS services that support them on address records and CNAMEs. No I/O.
 
 use std::ops::RangeInclusive;
 
@@ -38,8 +38,8 @@ pub fn weighted(mut set: RecordSet, range: RangeInclusive<u32>) -> Result<Record
     )))
 }
 
-/// Returns the records sorted by key, with the weights removed from the sets in which they have no effect. `matter`
-/// decides that for each set that has weights.
+/// Returns the DNS records sorted by key, without weights that have no effect. For each record set with weights, the
+/// callback `matter` says whether they have an effect.
 pub fn hide_weights(
     records: &[Record],
     matter: &mut dyn FnMut(&[&Record]) -> Result<bool, Error>,

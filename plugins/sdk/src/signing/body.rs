@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// A JSON object, written field by field. `serde_json::Value` would add much more to a component.
+/// A JSON object, written field by field. Using `serde_json::Value` would make a plugin's `.wasm` file much larger.
 #[derive(Clone, Debug, Default)]
 pub struct Body(Vec<u8>);
 

@@ -61,7 +61,7 @@ impl<'a> Draft<'a> {
         self
     }
 
-    /// Adds a header with [`SESSION_TOKEN`], if the binding has one.
+    /// Adds a header with the credential [`SESSION_TOKEN`], if the plugin was configured with one.
     #[must_use]
     pub fn session_token(self, host: &dyn Host, name: &'a str, encoding: Encoding) -> Self {
         match host.holds(SESSION_TOKEN) {

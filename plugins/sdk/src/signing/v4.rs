@@ -10,9 +10,9 @@ use crate::{
 
 /// A variant of Signature Version 4, for one service in one region.
 ///
-/// The manifest must list `hmac` among the uses of the secret key, and `digest` among those of any credential that is
-/// sent in a header, because headers are hashed. The path is signed as it is sent, whereas AWS itself requires it to be
-/// encoded a second time.
+/// The plugin's manifest must list `hmac` among the uses of the secret key. It must list `digest` for each credential
+/// that is sent in a header, because headers are hashed. The path is signed as it is sent. AWS itself requires the path
+/// to be encoded a second time.
 #[derive(Clone, Copy, Debug)]
 pub struct V4<'a> {
     /// The name of the signature algorithm, such as `AWS4-HMAC-SHA256`.

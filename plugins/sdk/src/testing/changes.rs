@@ -19,7 +19,7 @@ pub fn set(name: &str, rtype: &str, contents: &[&str]) -> RecordSet {
     RecordSet::new(key, TTL, contents.iter().map(value).collect())
 }
 
-/// The change that creates `after`.
+/// Builds a change that creates the record set `after`.
 pub fn create(after: RecordSet) -> Change {
     Change { key: after.key.clone(), before: None, after: Some(after) }
 }

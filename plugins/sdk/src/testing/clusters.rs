@@ -78,7 +78,7 @@ pub fn unknown(range: SlotRange) -> SlotStatistics {
     }
 }
 
-/// The cluster after all moves of the plan.
+/// Returns the cluster as it would be after all slot moves in `plan`.
 pub fn apply(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
     let mut owners = owners(snapshot);
     for proposed in &plan.moves {
@@ -185,7 +185,7 @@ pub fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: None, ..ProptestConfig::default() }
 }
 
-/// Generates arbitrary budgets, from zero to unlimited.
+/// Generates random limits on slot migrations (moves, slots and bytes), from zero to unlimited.
 pub fn budgets() -> impl Strategy<Value = Budget> {
     let budget = (0..12_u32, 0..9_000_u32, option::of(0..4_000_000_u64));
     let budget = budget.prop_map(|(max_moves, max_slots, max_bytes)| Budget {

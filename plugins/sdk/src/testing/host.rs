@@ -90,7 +90,7 @@ impl TestHost {
         Ok(self)
     }
 
-    /// Gives the binding a credential.
+    /// Adds a credential that the plugin under test can use.
     #[must_use]
     pub fn credential(mut self, name: &str, value: &str) -> Self {
         self.credentials.give(name, value);

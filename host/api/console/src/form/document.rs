@@ -14,9 +14,9 @@
 //! | `map:a/b` | has a member for each row, from the row's `key` and `value` |
 //! | `item:a/b/0` | has this row, which was made from the JSON in the field. Its fields are below `a/b/0` |
 //!
-//! The values of a form's fields are added to the JSON in its field `base`, or they edit the JSON in its field
-//! `original`. When `original` or a row of an array or map is edited, a JSON member is removed if its field is empty or
-//! a `<select>` has just disabled it. JSON members without a field are kept.
+//! A form carries its starting JSON in the field `base` or `original`. The other fields add to `base`, or edit
+//! `original`. An edit of `original`, or of a row of an array or map, can remove a JSON property. That happens if the
+//! property's field is empty, or if a `<select>` has just disabled it. Properties that have no form field are kept.
 
 use std::collections::BTreeMap;
 
@@ -297,7 +297,8 @@ impl<'a> Builder<'a> {
 
 impl Part<'_> {
     fn place_of(&self, member: &str) -> String {
-        // Skip the `key` or `value` at the start of a map entry's path: neither name appears in the document.
+        // The form addresses the two parts of a map entry as `key` and `value`. Skip that first path segment, because
+        // it does not appear in the JSON document.
         let names = member.split('/').skip(usize::from(self.is_entry));
         let names = [self.place.as_str()].into_iter().chain(names);
         Vec::from_iter(names.filter(|name| !name.is_empty())).join(".")

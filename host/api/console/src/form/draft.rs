@@ -104,15 +104,16 @@ impl<'a> Draft<'a> {
         self.offers = hosts;
     }
 
-    /// Drops the fields that the visitor has not changed, so that the page fills them from the latest stored document.
+    /// Drops the form fields that the console's user has not changed. The page then fills them from the latest stored
+    /// document.
     pub(crate) fn keep_only_changes(&mut self, document: &Value) {
         let form = self.form;
         let Some(original) = form.original() else {
             return;
         };
         let (mut changed, mut selects) = (BTreeMap::new(), BTreeSet::new());
-        // Iterate in reverse: a `<select>` comes before the fields that depend on it, and is kept only if one of those
-        // fields is kept.
+        // Go through the form's fields in reverse. A `<select>` is kept only if a field that depends on it is kept, and
+        // those fields come after it.
         for input in form.inputs.iter().rev() {
             let (kind, path) = input.parts();
             let mut above = path.match_indices('/').map(|(end, _)| &path[..end]);

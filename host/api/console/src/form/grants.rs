@@ -1,9 +1,9 @@
-//! Finds the hosts in a provider's settings. Before saving, the provider's form proposes to allow the plugin to contact
-//! these hosts.
+//! Finds the host names in a DNS provider's settings. Before saving, the console's form offers to let the provider's
+//! plugin contact these hosts.
 //!
-//! A form turns this feature on by having a field named `grants`. Settings are searched for URLs, except that those
-//! named in `grants` are read as addresses of DNS servers. The field `offered` lists the hosts that were proposed
-//! already, so that a declined host is not proposed again.
+//! A form turns this feature on with a field named `grants`. The settings named in that field are read as addresses of
+//! DNS servers. All other settings are searched for URLs. The field `offered` lists the hosts already offered, so that
+//! a declined host is not offered again.
 
 use std::collections::BTreeSet;
 

@@ -39,7 +39,7 @@ impl Places {
             .or_else(|| is_about_input.then(body)?)
     }
 
-    /// Finds the form field that sets the JSON path `place` of the request body. If several fields were recorded for
+    /// Finds the HTML form field that sets the JSON path `place` in the API request's body. If several fields map to
     /// the path, returns the last, which is the most specific. Earlier ones only select a variant or mark the start of
     /// a list item.
     fn at(&self, place: &str) -> Option<&str> {
@@ -48,8 +48,8 @@ impl Places {
     }
 
     /// Finds the form field that best matches an API error at the JSON path `place`. If that path is an object or an
-    /// array, the error's message often hints at the field: it names a member in backticks, as in "a tcp check needs a
-    /// `port`", or it quotes a value.
+    /// array, the error's message is searched for a hint. It may quote a value, or name a property in backticks, as in
+    /// "a tcp check needs a `port`".
     fn nearest(&self, form: &Form, place: &str, reason: &str) -> Option<&str> {
         let within = match place {
             "" => String::new(),

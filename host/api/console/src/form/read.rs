@@ -16,13 +16,15 @@ use super::{Form, MOST_FIELDS, Upload};
 use crate::failure::Failure;
 use crate::visitor::Visitor;
 
-/// The size limit of a form from a visitor who is not signed in. Forms up to this size need no permit of `LARGE_FORMS`.
+/// The size limit, in bytes, of a form sent by a visitor who is not signed in. Forms this small do not count against
+/// the limit on concurrent large forms (`LARGE_FORMS`).
 pub(crate) const SMALL: usize = 64 << 10;
 /// The size limit of a form without a file. It fits the largest value of a key, 1.5 MiB, with each byte
 /// percent-encoded.
 const LARGE: usize = 5 << 20;
 pub(super) const LARGEST_FILE: usize = 8 << 20;
-/// The size limit of a form with a file. It fits the largest file plus, in base64, the previously chosen file.
+/// The size limit of a form with a file upload. It has room for the largest allowed file, plus a base64 copy of the
+/// file that the user chose before.
 const WITH_FILE: usize = 20 << 20;
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 

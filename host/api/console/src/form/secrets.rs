@@ -26,8 +26,8 @@ impl Form {
         self.values.extend(opened);
     }
 
-    /// The value that a page may show for a field: empty for a password, the sealed password for its `secret:NAME`
-    /// field, and otherwise the value itself.
+    /// The value that a page may show for a form field. A password field is shown empty. Its companion field
+    /// `secret:NAME` gets the password in encrypted form. Any other field shows its value.
     pub(super) fn concealed(&self, token: Option<&str>, name: &str, value: &str) -> String {
         match name.strip_prefix("secret:") {
             Some(name) => self.get(name).map_or_else(String::new, |password| {

@@ -16,8 +16,8 @@ pub(super) static PAGES: &[Page] = &[
     page("/ui/dns/site", "dns/site.html", &[SITE]),
     page("/ui/dns/new-site", "edit/site.html", &[SITES]),
     page("/ui/dns/edit-site", "edit/site.html", &[SITE]),
-    // The two forms for DNS services load the lists of sites and providers. Of those two lists, a role that is limited
-    // to certain zones can read only the sites.
+    // The forms that create and edit a DNS service load the lists of sites and providers. A role that is limited to
+    // certain zones can read the sites, but not the providers.
     page("/ui/dns/new-service", "edit/service.html", &[SITES, PROVIDERS]),
     page("/ui/dns/edit-service", "edit/service.html", &[SERVICE, SITES, PROVIDERS]),
     page(

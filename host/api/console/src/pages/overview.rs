@@ -28,8 +28,8 @@ pub(super) static PAGES: &[Page] = &[
     },
 ];
 
-/// The overview's follow-up requests: the events of clusters, what each site holds, and the data for the
-/// getting-started steps.
+/// Builds the further API requests of the console's overview page. They fetch the clusters' events, what each site
+/// holds, and the data for the getting-started steps.
 fn overview(answers: &Value) -> Vec<(String, String)> {
     let status = &answers["status"];
     if status["group"]["leader"].is_null() {

@@ -49,8 +49,8 @@ fn uptimes(answers: &Value) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Returns the API requests that fetch the database cluster and the site resource (a database or the like that moves
-/// between sites) which a DNS service points to or follows.
+/// A DNS service may point to or follow a database cluster or a site resource (such as a database that moves between
+/// sites). Returns the API requests that fetch these.
 fn dependencies(answers: &Value) -> Vec<(String, String)> {
     let service = &answers["service"];
     let cluster = [&service["target"], &service["follow"]].into_iter().find_map(|it| {

@@ -63,8 +63,9 @@ async fn finish(api: &Api, visitor: &Visitor) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// Renders a page that forwards to `target` with a `Refresh` header. An HTTP redirect to the identity provider would
-/// violate the CSP rule `form-action`, and one on the way back would count as a cross-site request.
+/// Renders a page that forwards to `target` with a `Refresh` header, instead of an HTTP redirect. A redirect to the
+/// identity provider would violate the CSP rule `form-action`. A redirect back from the provider would count as a
+/// cross-site request.
 async fn forward(visitor: &Visitor, target: &str) -> Response {
     let mut response = render(
         visitor,

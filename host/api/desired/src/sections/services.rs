@@ -64,8 +64,8 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
     let Some(entry) = change.after.as_ref().or(change.before.as_ref()) else {
         return Ok(());
     };
-    // Skip these access checks for a client that may not write the service's zone: such a client can preview changes,
-    // but not apply them.
+    // Skip these access checks if the client may not write the service's zone. Such a client can only preview changes,
+    // not apply them.
     let may_write = context.may(Scope::Dns, Verb::Write, INFO.target(&change.name, entry));
     let has_all_zones = context.may(Scope::Dns, Verb::Write, Target::All);
     let follows = [&change.before, &change.after].map(|it| it.as_ref()?.fields.get("follow"));
@@ -255,8 +255,8 @@ impl Section for ServiceResource {
         })
     }
 
-    /// Checks again that the services' host names form no loop. The check on each write sees only the current services,
-    /// not the new ones that the same apply adds.
+    /// Checks again, for the whole desired state, that the services' host names form no loop. The check on each single
+    /// write sees only the existing services. It misses new ones that are applied together with it.
     fn recheck<'a>(
         &'a self,
         context: &'a Context<'a>,

@@ -19,8 +19,8 @@ use crate::state::Context;
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Sites,
     secrets: &["value"],
-    // Any change of a credential must give its secret `value` again, so that a file cannot redirect the stored secret
-    // to another server.
+    // Whoever changes a credential must supply its secret `value` again. Otherwise a desired-state file could have the
+    // stored secret sent to another server.
     keeps_secrets: false,
     is_reported: true,
     ..SectionInfo::new("site_credentials", "credential")

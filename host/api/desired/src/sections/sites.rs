@@ -26,8 +26,9 @@ const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("si
 /// cannot express.
 const NEVER: &str = "none";
 
-/// Rewrites the `lines` and `fallback` of a site, or of a service's override for a site, in canonical form. ISP lines
-/// are sorted, a line with the default priority becomes just its name, and a null `fallback` becomes `"none"`.
+/// Rewrites the fields `lines` and `fallback` in canonical form. They belong to a site, or to a service's override for
+/// a site. ISP lines are sorted, and a line with the default priority becomes just its name. A null `fallback` becomes
+/// `"none"`.
 pub(super) fn shorten_choice(fields: &mut Fields) {
     let lines = fields.get_mut("lines").and_then(Value::as_array_mut);
     for line in lines.into_iter().flatten() {

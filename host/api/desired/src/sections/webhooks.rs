@@ -154,9 +154,9 @@ impl Section for WebhookResource {
     }
 }
 
-/// Checks whether a change to a webhook needs extra permission. It does if it lets the webhook's plugin contact new
-/// hosts, or changes how they are reached. Then returns the scope that the client must be allowed to write (plugins)
-/// and the name of the changed field.
+/// Checks whether a change to a webhook needs write permission for plugins. It does if it gives the webhook's plugin
+/// new hosts, or alters how the plugin connects to them. If so, returns that permission's scope and the name of the
+/// changed field.
 pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
     let granted = change.before.iter().flat_map(|it| it.list("hosts"));
     let wanted = change.after.as_ref()?.list("hosts");

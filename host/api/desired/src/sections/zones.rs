@@ -69,7 +69,8 @@ enum Signing {
     },
 }
 
-/// The `parent_servers` of a zone's entry, or `None` if the zone is not to be signed.
+/// Reads a zone's DNSSEC setting from its desired-state entry. Returns the setting's `parent_servers`, or `None` if the
+/// zone is not to be signed.
 fn parent_servers(fields: &Fields) -> Result<Option<Vec<String>>, InvalidField> {
     let zone: ZoneEntry = parse_with(fields, &Value::Null)?;
     Ok(match zone.dnssec {
@@ -83,8 +84,8 @@ fn mode_in(fields: &Fields) -> Mode {
     Mode::of(fields.get(MODE) == Some(&json!(Mode::Watch)))
 }
 
-/// Whether this change leaves a zone in watch-only mode, in which Portolan does not write to it. Such a change must be
-/// stored before the changes to the zone's provider and records.
+/// Whether the zone is in watch-only mode after this change. Portolan does not write to such a zone. This change must
+/// then be stored before the changes to the zone's provider and records.
 pub(crate) fn is_watching(change: &EntryChange) -> bool {
     change.section.info().key == ZONES
         && change.after.as_ref().is_some_and(|it| mode_in(&it.fields) == Mode::Watch)

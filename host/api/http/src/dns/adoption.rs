@@ -43,7 +43,8 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// Whether the client has a right on all zones. The route's access check has covered only the zone in the path.
+/// Whether the client has permission for all DNS zones. The route's own access check covers only the zone in the URL
+/// path.
 struct AllZones(Result<(), ApiError>);
 
 impl AllZones {

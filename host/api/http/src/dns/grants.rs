@@ -27,8 +27,9 @@ impl Rights<ProviderResource> for Grants {
     }
 }
 
-/// Refuses a change that lets a provider's plugin contact more hosts or reach them differently, unless the client may
-/// write plugins. Returns the revision that the write must expect, so that the provider cannot change after this check.
+/// Checks a change to a DNS provider's configuration. The change may give the provider's plugin more hosts, or alter
+/// how it connects to them. Only a client with write permission for plugins may do that. Returns the revision that the
+/// write must expect, so that the provider cannot change after this check.
 async fn check(
     write: WriteRequest<'_>,
     change: &Value,

@@ -68,8 +68,8 @@ pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
     view
 }
 
-/// Refuses a change of a service that reaches beyond the client's zones. Returns the revision that the write must
-/// expect, so that the service cannot change after this check.
+/// Refuses a change of a DNS service if it affects more than the zones that the client may change. Returns the revision
+/// that the write must expect, so that the service cannot change after this check.
 pub(super) async fn check(
     write: WriteRequest<'_>,
     change: WriteKind<'_>,
@@ -159,9 +159,9 @@ async fn check_reach(
     field.map_or(Ok(()), |it| Err(forbidden(it.message).at(it.at)))
 }
 
-/// Requires write access to a cluster if the service's DNS answers follow that cluster, because such a service
-/// influences where the cluster's masters fail over. Applies both when a service starts and when it stops following the
-/// cluster.
+/// Checks that the client may write to the database cluster that a DNS service follows, if any. Such a service points
+/// to the cluster's site, and influences where its masters fail over. The check applies both when a service starts and
+/// when it stops following a cluster.
 fn may_steer(client: &Client, service: Option<&Service>) -> Result<(), ApiError> {
     let Some(it) = service.and_then(|it| it.follow.as_ref()) else {
         return Ok(());

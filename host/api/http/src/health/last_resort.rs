@@ -8,8 +8,8 @@ use portolan_consensus::Member;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 
-/// Probes other members over plain HTTPS without verifying certificates, as a load balancer does. The peer protocol or
-/// its certificates may be the reason why this member is not ready.
+/// The HTTP client that checks whether other members are ready. Like a load balancer, it uses plain HTTPS and does not
+/// verify certificates. It avoids the peer protocol and its certificates, which may be why this member is not ready.
 static PROBER: LazyLock<Option<Client>> = LazyLock::new(|| {
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()

@@ -17,8 +17,8 @@ pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);
         schemas.values_mut().for_each(rewrite);
-        // Do not mark an enum as extensible if it also appears in requests. Such an enum is a setting: it takes a new
-        // value only when someone chooses that value, and a client must be able to send it back.
+        // Enums in responses are marked as extensible, unless they also appear in requests. Such an enum is a setting.
+        // It gets a new value only when someone chooses one, and a client must be able to send it back.
         let settings = schemas.keys().filter_map(|name| name.strip_suffix(INPUT));
         let closed = Vec::from_iter(settings.chain(CLOSED).map(str::to_owned));
         for (name, schema) in schemas.iter_mut() {
@@ -125,8 +125,8 @@ fn null(schema: &mut Keywords) {
     }
 }
 
-/// Merges a `null` alternative of a `oneOf` into its string alternative. Generators understand `null` only beside a
-/// single other choice.
+/// Merges the `null` alternative of a schema's `oneOf` into its string alternative. OpenAPI client generators
+/// understand `null` only if there is just one other alternative.
 fn null_among_many(schema: &mut Keywords) {
     if let Some(Value::Array(choices)) = schema.get_mut("oneOf")
         && let [Some(text), Some(null)] =

@@ -1,4 +1,4 @@
-//! Enums with data, in the form that generators of clients turn into unions.
+//! Rewrites the OpenAPI schemas of enums with data, so that client generators turn them into union types.
 
 use std::collections::BTreeSet;
 
@@ -59,8 +59,8 @@ fn bare(variant: &Value, schemas: &Map<String, Value>) -> Value {
     target
 }
 
-/// Whether no value can match two variants of a union: the variants differ in their JSON types or, if they are objects
-/// that allow no other fields, in their required fields.
+/// Whether the variants of a JSON Schema union are mutually exclusive. Variants with different JSON types are. So are
+/// objects that forbid extra fields and have different required fields.
 fn are_exclusive(variants: &Value, schemas: &Map<String, Value>) -> bool {
     let mut shapes = BTreeSet::new();
     let is_distinct = |variant| {

@@ -32,7 +32,8 @@ use crate::{ApiError, ApiState, health};
 #[derive(Clone, Default)]
 pub struct StartupGate(Arc<GateState>);
 
-/// The handlers to which the startup gate passes requests and connections. Each is set once, as the daemon starts.
+/// The handlers for HTTP requests and connections. The daemon listens before they exist, and sets each of them once
+/// during its start.
 #[derive(Default)]
 struct GateState {
     router: OnceLock<(Router, Handle)>,

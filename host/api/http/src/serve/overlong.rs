@@ -22,13 +22,14 @@ use crate::ApiError;
 /// How long the rest of the request is drained. Closing earlier would reset the connection, and lose the answer.
 const DRAINED_FOR: Duration = Duration::from_secs(5);
 
-/// A stream that is lent to hyper, and taken back when hyper starts to write its own 414 or 431 response.
+/// A connection's stream, on loan to the HTTP library hyper. It is taken back when hyper starts to send its own error
+/// for an overlong URI or headers (414 or 431).
 pub(super) struct GuardedStream<S> {
     /// The stream, and the channel that returns it to the server. `None` once it has been returned.
     lent: Option<(S, oneshot::Sender<S>)>,
     slot: Arc<Slot>,
-    /// Identifies the idle period (a gap between two requests) in which the stream was last flushed. `None` if it was
-    /// flushed during a request. A later write in the same idle period cannot come from a handler, so it must be a
+    /// The idle period (a gap between two requests) in which the stream was last flushed. `None` if it was flushed
+    /// during a request. No handler runs while the connection is idle. So a later write in the same period must be a
     /// response that hyper generated itself.
     flushed_in: Option<u64>,
 }

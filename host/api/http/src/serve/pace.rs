@@ -33,8 +33,8 @@ impl Pacer {
             let mut waiting = Vec::new();
             while inbox.recv_many(&mut waiting, TURNS).await > 0 {
                 for turn in waiting.drain(..) {
-                    // Granting a turn to transfer fails only if the waiting HTTP body was dropped, so the error is
-                    // ignored.
+                    // Let a waiting HTTP body transfer its next data. Ignore the error, which only means that the body
+                    // was dropped.
                     let _ = turn.send(());
                 }
                 tokio::task::yield_now().await;
@@ -61,7 +61,7 @@ struct Paced {
     pacer: Pacer,
     /// The part of the current frame that has not been passed on yet.
     rest: Bytes,
-    /// The number of bytes transferred since this body was last granted a turn to transfer.
+    /// The bytes that this HTTP body has transferred in its current turn. Bodies take turns to transfer their data.
     moved: usize,
     turn: Option<oneshot::Receiver<()>>,
 }

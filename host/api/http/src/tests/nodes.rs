@@ -15,13 +15,15 @@ const SECRET: &str = "cocoa";
 const GET_INFO: &str = "/v1/getClusterInfo";
 const UPDATE: &str = "/v1/updateClusterInfo";
 
-/// A request as CocoaSyncer sends it: every field, zero times, null lists.
+/// A request recorded from CocoaSyncer, an earlier DNS failover tool. It sends every field, with zero for unset times
+/// and null for empty lists.
 const RECORDED: &str = r#"{"cocoaSecret":"cocoa","cocoaBasic":{"apiPort":0,"nodeName":"","nodeCode":"",
 "nodeAddress":"","workMode":"","cocoaSecret":"","reverseProxy":false,"otherCocoaSyncer":null,
 "cocoaManagedService":null,"cloudPlatformInfo":null,"timeout":0,"DataBaseType":"","Dsn":"",
 "createdAt":"0001-01-01T00:00:00Z","updatedAt":"0001-01-01T00:00:00Z","configImported":false}}"#;
 
-/// The request that CocoaSyncer's command line sends for a new node: a bare node, without an envelope.
+/// The request that adds a node, as sent by the command line of CocoaSyncer (an earlier DNS failover tool). The node is
+/// not wrapped in an outer JSON object.
 const RECORDED_NODE: &str = r#"{"nodeName":"","nodeCode":"","nodeAddress":"http://127.0.0.1:21001",
 "workMode":"","cocoaSecret":"cocoa","ISPs":null,"networkType":"","statusCode":0,
 "watchDog":"0001-01-01T00:00:00Z","cocoaManagedService":null}"#;

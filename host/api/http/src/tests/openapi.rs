@@ -49,8 +49,8 @@ fn every_route_has_an_openapi_description() {
             assert_eq!(body["example"] == Value::Null, WITHOUT_EXAMPLE.contains(&id), "{id}");
         }
     }
-    // Schema names must have no number: a second type with the same name gets one, which changes with the order of the
-    // routes.
+    // No schema name may contain a number. The generator adds one when two types have the same name, and that number
+    // changes with the order of the routes.
     let names = document["components"]["schemas"].as_object().unwrap().keys();
     let names = names.filter(|it| document["components"]["responses"][it].is_null());
     let numbered: Vec<_> = names.filter(|it| it.contains(char::is_numeric)).collect();

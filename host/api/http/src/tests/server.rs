@@ -281,8 +281,8 @@ fn posted_over_http2(more_headers: &[u8], pieces: &[&str]) -> Vec<u8> {
     bytes
 }
 
-/// The body's length must be known because only a request whose body is known to be short is handled on the listener's
-/// thread.
+/// The server must know the length of the request body. It handles a request on the listener's thread only if it knows
+/// that the body is short.
 #[tokio::test]
 async fn a_body_that_comes_whole_with_its_head_over_http2_has_a_known_length() {
     const LENGTH_6: &[u8] = b"\x0f\x0d\x016";

@@ -25,7 +25,8 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
     let exported: Value = serde_json::from_str(&exported).unwrap();
     assert!(exported["state"]["sites"].is_object() && exported["state"]["site_hooks"].is_null());
 
-    // A service that follows a cluster influences its failovers, so creating it needs write access to the cluster.
+    // A DNS service can be tied to a database cluster with `follow`. It then influences that cluster's failovers, so
+    // creating it needs write access to the cluster.
     for (namespace, is_refused) in [("bank", true), ("shop", false)] {
         let service = json!({"zone": "a.test", "record": "a", "follow": {"namespace": namespace, "cluster": "c"}});
         let state = json!({"state": {"services": {"a": service}}});

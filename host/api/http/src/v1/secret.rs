@@ -10,7 +10,7 @@ use subtle::ConstantTimeEq as _;
 pub struct ContractSecret(Option<[u8; 32]>);
 
 impl ContractSecret {
-    /// An empty secret counts as none.
+    /// Sets the shared secret that requests to the API `/v1` must carry. An empty secret counts as no secret.
     pub fn new(secret: Option<&str>) -> Self {
         let secret = secret.filter(|secret| !secret.is_empty());
         Self(secret.map(digest))

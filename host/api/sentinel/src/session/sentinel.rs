@@ -1,8 +1,8 @@
 //! The subcommands of `SENTINEL`.
 //!
-//! When a master cannot be confirmed without the quorum, each subcommand gives the reply that makes clients try the
-//! next sentinel. For `MASTERS` that is an empty list, because valkey-py gives up on an error. For `MASTER` it is an
-//! error, because node-redis stays with a sentinel that answers.
+//! Without a Raft quorum, this member may be unable to confirm which node is the master. Each subcommand then gives the
+//! reply that makes clients try the next sentinel. For `MASTERS` that is an empty list, because valkey-py gives up on
+//! an error. For `MASTER` it is an error, because node-redis stays with a sentinel that answers.
 
 use portolan_access::Identity;
 

@@ -219,8 +219,8 @@ async fn body_of(response: &mut Response, limit_mib: usize) -> reqwest::Result<O
     Ok(Some(pieces.concat()))
 }
 
-/// A redirect policy that follows a proxy's redirects, except to another origin over plain HTTP, which would expose the
-/// request's secrets.
+/// A policy that follows a proxy's redirects. It refuses a redirect to another origin over plain HTTP, which would
+/// expose the request's secrets.
 fn redirects() -> Policy {
     Policy::custom(|attempt| {
         let asked = attempt.previous().first().map(Url::origin);

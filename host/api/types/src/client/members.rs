@@ -18,8 +18,7 @@ const HEAD_START: Duration = Duration::from_millis(500);
 /// How long a member that was ready gets requests without another readiness probe.
 const READY_FOR: Duration = Duration::from_secs(2);
 
-/// The error codes which mean that a member has not started the request, for a reason that may not apply to other
-/// members.
+/// The API error codes that mean a member has not started the request. Another member may still be able to serve it.
 const NOT_BEGUN: [&str; 9] = [
     "no_leader",
     "not_initialised",
@@ -43,7 +42,7 @@ pub(crate) struct Members {
 #[derive(Debug, Clone, Copy)]
 struct Chosen {
     index: usize,
-    /// The time after which the members are probed for readiness again.
+    /// The client uses the chosen member until this time. After that, it probes the members again to find a ready one.
     until: Instant,
 }
 

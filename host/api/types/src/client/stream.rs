@@ -18,8 +18,8 @@ pub struct EventStream {
 }
 
 impl EventStream {
-    /// The next chunk, or `None` at the end of the stream. A member that hangs or has lost its leader sends no events,
-    /// so this fails as soon as that member is not ready and another one is.
+    /// The next chunk of the event stream, or `None` at its end. Fails as soon as the connected member is not ready and
+    /// another member is. That is needed because a member that hangs or has lost its leader sends no events.
     pub async fn next_piece(&mut self) -> Result<Option<Bytes>, CallError> {
         let link = self.members.link(self.member);
         tokio::select! {

@@ -27,7 +27,7 @@ pub struct ClusterBody {
     /// Nodes per shard, the master included.
     #[serde(default)]
     pub replicas: usize,
-    /// The name that kvctl uses for `replicas`.
+    /// An alias of `replicas`, sent by the Kvrocks command-line tool kvctl.
     #[serde(default, skip_serializing)]
     #[schemars(!skip_serializing)]
     pub replica: usize,

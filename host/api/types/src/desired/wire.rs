@@ -50,8 +50,8 @@ pub struct StateDiff {
     /// A hash of the changes and of everything that stays unchanged in the given sections and zones. Pass it as
     /// `expect` to apply exactly this diff.
     pub fingerprint: String,
-    /// A hash of the state that the given sections and zones will have after the apply. Unlike `fingerprint`, it stays
-    /// the same when some of the changes have already been made.
+    /// A hash of the configuration that results from applying this diff, limited to the sections and zones in the
+    /// request. Unlike `fingerprint`, it stays the same when some of the changes have already been made.
     pub outcome: String,
 }
 

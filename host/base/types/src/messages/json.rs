@@ -67,7 +67,8 @@ pub fn keeping_ids<T>(write: impl FnOnce() -> T) -> T {
     write()
 }
 
-/// Serializes an answer to another member, keeping the ids of messages. The result is empty if serialization fails.
+/// Serializes a reply to another Raft member as JSON. Translatable messages in it keep their ids. The result is empty
+/// if serialization fails.
 pub fn answer(value: &impl Serialize) -> Vec<u8> {
     keeping_ids(|| serde_json::to_vec(value)).unwrap_or_default()
 }
@@ -97,7 +98,8 @@ impl From<Vec<Message>> for Written {
     }
 }
 
-/// Runs `write` so that messages are serialized for an API response. Also returns the written messages that have an id.
+/// Runs the closure `write`, during which each `Message` is serialized in the form for API responses. Returns the
+/// closure's result, and those serialized messages that have a message id.
 pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
     let _restore = Restore(FORM.replace(Form::ForClients(Vec::new())));
     let written = write();

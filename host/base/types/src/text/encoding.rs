@@ -17,8 +17,8 @@ pub(crate) fn to_unicode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
         // Without a byte order mark, UTF-16 is recognized by the zero bytes in its first two characters.
         [0xff, 0xfe, ..] | [1..=0x7f, 0, 1..=0x7f, 0, ..] => from_utf16(bytes, u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => from_utf16(bytes, u16::from_be_bytes),
-        // A table may begin with Chinese text, so look further: in UTF-16, its delimiters and digits have their zero
-        // bytes all at odd or all at even offsets.
+        // Detect UTF-16 even in a table file that begins with Chinese text. In UTF-16, each delimiter and digit has a
+        // zero byte. These bytes are all at odd offsets, or all at even ones.
         _ if kind == Kind::Table && zeros(&bytes, 1) > 2 * zeros(&bytes, 0) + 2 => {
             from_utf16(bytes, u16::from_le_bytes)
         }

@@ -4,11 +4,11 @@
 /// command line.
 pub const MAX_TREE_BYTES: usize = 512 << 20;
 
-/// The memory cost of a JSON object: the bytes of its first B-tree node, the number of fields that this node holds, and
-/// the bytes of each further field.
+/// The memory cost of a JSON object, as three numbers. The first is the size of its first B-tree node in bytes. The
+/// second is how many fields that node holds. The third is the bytes for each further field.
 const OBJECT: (usize, usize, usize) = (640, 11, 128);
-/// The memory cost of a JSON array: the bytes of its first allocation, the number of items that this holds, and the
-/// bytes of each further item, allowing for doubling.
+/// The memory cost of a parsed JSON array: (bytes of the first allocation, items that fit into it, bytes for each
+/// further item). The last number allows for the capacity doubling.
 const LIST: (usize, usize, usize) = (128, 4, 48);
 /// The allocator's overhead for a string, in bytes.
 const STRING: usize = 8;
@@ -55,8 +55,8 @@ pub fn bounded_tree_bytes(json: &[u8], collections: &[&[&str]]) -> Result<usize,
     })
 }
 
-/// Estimates the parsed size of a JSON text. `may_be_large` decides about each oversized object or array, given its
-/// path and whether it exceeds [`MAX_DENSITY`].
+/// Estimates how much memory a JSON text takes once parsed. `may_be_large` says whether an oversized object or array is
+/// allowed. It gets the value's path, and whether the value exceeds [`MAX_DENSITY`].
 fn weigh(
     json: &[u8],
     may_be_large: impl Fn(&[String], bool) -> bool,

@@ -55,7 +55,8 @@ pub(super) fn generate(seed: u64) -> Snapshot {
     }
 }
 
-/// Generates an ISP line, with random sites that may serve it and that serve it now. None if no site may serve it.
+/// Generates a test ISP line. It picks at random which sites may serve the line, and which of them serve it now. `None`
+/// if no site may serve it.
 fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Line> {
     let up = sites.iter().filter(|it| it.health == Health::Up);
     let mut candidates = Vec::from_iter(up.filter_map(|site| candidate(dice, site)));

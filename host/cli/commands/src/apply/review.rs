@@ -9,8 +9,8 @@ use portolan_api_types::desired::{StateChange, StateDiff};
 use crate::apply::text;
 use crate::session::{ClientError, input};
 
-/// `apply --prune` deletes up to this many entries of one kind (such as sites), or record sets of one zone, without
-/// asking for confirmation.
+/// The most deletions that `apply --prune` makes without asking for confirmation. The limit applies to each kind of
+/// entry (such as sites), and to the record sets of each zone.
 const FEW: usize = 2;
 
 /// A diff that the user has reviewed and passed to `apply --expect`.
@@ -49,7 +49,8 @@ impl Review {
     }
 }
 
-/// Whether `diff` is what remains of `whole` after some of its changes were applied and nothing else changed.
+/// Whether `diff` is just the unapplied rest of the earlier diff `whole`. That means that some changes of `whole` were
+/// applied, and nothing else has changed.
 fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
     let (rest, all) = (of_fields(diff), of_fields(whole));
     let mut changes = rest.iter();
@@ -58,8 +59,8 @@ fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
         && changes.all(|(key, change)| all.get(key).is_some_and(|it| it.before == change.before))
 }
 
-/// Indexes the changes of a desired-state diff by kind and name. Skips changes that affect only secrets, because the
-/// diff that was reviewed earlier may not have compared secrets.
+/// Indexes the changes of a desired-state diff by kind and name, for comparison with a diff that was reviewed earlier.
+/// Skips changes that affect only secrets, because the reviewed diff may not have compared secrets.
 fn of_fields(diff: &StateDiff) -> HashMap<(&str, &str), &StateChange> {
     let changes = diff.changes.iter().filter(|it| it.before != it.after);
     changes.map(|it| ((&*it.kind, &*it.name), it)).collect()

@@ -67,8 +67,8 @@ pub(super) async fn within(
     };
     let added = add.await;
     if added.is_err() && is_own {
-        // Ignore an error from deleting the namespace again: the server refuses that if the namespace contains a
-        // cluster after all.
+        // The addition failed, so remove the namespace that was created for it. Ignore errors: the server refuses if
+        // the namespace does contain a cluster.
         let _ = session.api.call(api::delete_namespace(namespace)).await;
     }
     added

@@ -102,8 +102,8 @@ impl<'a> Progress<'a> {
                 listed.push(id);
             }
         }
-        // The server drops migrations that ended long ago. A missing migration is an error only if its end was not
-        // observed.
+        // The server stops listing migrations that ended long ago. So an unlisted migration is an error only if this
+        // command has not seen it end.
         let gone = |(id, watched): (&u64, &MigrationProgress)| {
             (!listed.contains(id) && !watched.is_over()).then_some(*id)
         };

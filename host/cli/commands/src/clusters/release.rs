@@ -1,4 +1,4 @@
-//! `portolan node release`, which talks to a server and needs no daemon.
+//! `portolan node release`, which talks directly to a database server and needs no Portolan daemon.
 
 use clap::Args;
 use portolan_engine::{NodeAccess, NodeAddr, NodeTls, release_abandoned};

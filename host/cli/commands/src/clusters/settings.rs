@@ -177,8 +177,8 @@ pub(super) async fn change(
         api::put_mode(cluster, mode),
         format!("cluster {cluster} has the mode {mode}"),
     );
-    // Store the settings after switching to watch mode, but before switching to manage mode. Portolan then never acts
-    // on settings that were meant only for watching.
+    // Watch mode only observes a cluster, and manage mode changes it. Switch to watch mode before storing the settings,
+    // but to manage mode after. Portolan then never acts on settings meant only for watching.
     match mode {
         Mode::Watch => {
             switch.await?;

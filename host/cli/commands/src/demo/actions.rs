@@ -245,8 +245,8 @@ impl<'a> Demo<'a> {
         .await
     }
 
-    /// Waits until the demo's running sites are healthy. If both of its two sites are running and not evacuated, also
-    /// waits until each ISP line is routed to its home site and the demo's redundancy check passes.
+    /// Waits until the demo's running sites are healthy. If both sites run and neither is evacuated, it waits for two
+    /// more things. Each ISP line must be routed to its home site, and the demo's redundancy check must pass.
     async fn wait_until_restored(&self) -> anyhow::Result<()> {
         wait_until("the sites are ready", async || {
             let mut views = self.group.call(sites::list()).await?.sites;

@@ -17,7 +17,7 @@ use crate::demo::screen::{ScreenEvent, Tone};
 /// clients' events.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Collects the events of the group and the clients, and tracks which have been shown.
+/// Collects the demo's events from the Raft group and the clients, and tracks which are already on the screen.
 #[derive(Default)]
 pub(crate) struct Narrator {
     has_database: bool,
@@ -35,7 +35,7 @@ impl Narrator {
 
     /// The events since the last call, oldest first. Cancelling the call loses no events.
     pub(crate) async fn news(&mut self, group: &Group, clients: &Clients) -> Vec<ScreenEvent> {
-        // On a timeout or an error, the next call reads the missed events.
+        // Ignore a timeout or an error: the next call of `news` reads the events that this one missed.
         let _ = timeout(GROUP_TIMEOUT, self.read(group)).await;
         self.unshown.extend(clients.take_entries());
         self.unshown.sort_by_key(|it| it.at_ms);
@@ -76,8 +76,8 @@ impl Narrator {
     }
 }
 
-/// The events to show for a site's evacuation or return plan, with their times. One result per step replaces the step's
-/// "begins" and "is done" entries.
+/// The events to show for a site's evacuation or return, with their times. A finished step appears as one result,
+/// instead of its two entries "begins" and "is done".
 fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     let routine =
         Vec::from_iter(plan.steps.iter().flat_map(|it| [it.begin_text(), it.done_text()]));

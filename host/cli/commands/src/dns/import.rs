@@ -22,7 +22,8 @@ use super::secrets::from_file;
 use crate::table::count;
 use crate::{ClientError, Run, Session, resource, terminal};
 
-/// The flags of `portolan dns import`: the CocoaSyncer deployment to import, and which of its zones.
+/// The flags of `portolan dns import`. They select a deployment of CocoaSyncer (an earlier DNS failover tool), and the
+/// zones to import from it.
 #[derive(Debug, Args)]
 pub struct Import {
     /// Any node of the CocoaSyncer deployment; the import only reads from it

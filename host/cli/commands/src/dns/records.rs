@@ -20,8 +20,8 @@ pub struct RecordsCommand {
     /// The zone
     #[arg(value_name = "ZONE", value_parser = ZoneName::parse, required = true)]
     zone: Option<ZoneName>,
-    /// Replace all desired records with those of a JSON file or, with -, of stdin: the output of --json, or
-    /// only its list
+    /// Replace all desired records from this JSON file, or - for stdin: the output of --json, or just the list of
+    /// record sets in it
     #[arg(long, value_name = "FILE|-")]
     file: Option<PathBuf>,
     #[command(flatten)]

@@ -11,7 +11,8 @@ use crate::resource::{Fields, given};
 /// How a service chooses among its sites. What is not given stays the same.
 #[derive(Debug, Default, Args)]
 pub(super) struct ChoiceFlags {
-    /// The site that serves all of the service's lines, whichever lines the sites list; none also removes the spares
+    /// The site that serves all of the service's ISP lines, regardless of the sites' own lines; `none` removes it and
+    /// the spares
     #[arg(long, value_name = "CODE|none", value_parser = site)]
     primary: Option<Value>,
     /// The sites that take over from the primary, the best first
@@ -27,8 +28,8 @@ pub(super) struct ChoiceFlags {
     /// The site that serves only while no other site is healthy, such as a maintenance page
     #[arg(long, value_name = "CODE|none", value_parser = site)]
     last_resort: Option<Value>,
-    /// Move each line to a site that the line's observers reach faster by at least MARGIN, and keep it there for HOLD,
-    /// such as 20ms,5m
+    /// Move an ISP line to a site whose latency is lower by at least MARGIN, and keep it there for HOLD, such as
+    /// 20ms,5m
     #[arg(long, value_name = "MARGIN[,HOLD]|off", value_parser = fastest)]
     fastest: Option<Value>,
 }

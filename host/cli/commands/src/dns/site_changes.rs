@@ -28,8 +28,8 @@ pub struct SiteChanges {
     /// whole list
     #[arg(long = "own-name", value_name = "NAME|none", value_delimiter = ',', value_parser = own_name)]
     own_names: Vec<Value>,
-    /// The accepted differences between this site's web servers and those of other sites, by the ids that
-    /// `portolan site check` shows; replaces the list
+    /// The differences from other sites' web servers to accept, by the ids from `portolan site check`; replaces the
+    /// list
     #[arg(long = "accept-differences", value_name = "ID,...|none", value_delimiter = ',')]
     accepted_differences: Vec<String>,
     /// A line that the site serves, with its priority (the lowest first); the flags replace the whole list, so give one

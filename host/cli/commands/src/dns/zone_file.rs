@@ -46,7 +46,7 @@ pub enum ZoneFileCommand {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
-        /// The file, or - for stdin: the output of `dns zone export --json`, or only its list
+        /// The JSON file, or - for stdin: the output of `dns zone export --json`, or just the list of record sets in it
         #[arg(long, value_name = "FILE|-", required_unless_present = "mode")]
         file: Option<PathBuf>,
         /// `watch` leaves the zone's records as they are, and `manage` takes them over; `dns preview` shows what would

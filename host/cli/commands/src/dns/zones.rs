@@ -51,7 +51,7 @@ pub enum ZoneCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Stop the embedded DNS server from answering for a zone that no `local` provider has any more
+    /// Remove a zone from the embedded DNS server, once no `local` provider is configured for it
     #[command(alias = "remove")]
     Delete {
         /// The zone

@@ -46,7 +46,7 @@ pub struct Serve {
     options: SolverOptions,
 }
 
-/// A challenge, as certbot or lego's provider `exec` passes it.
+/// An ACME DNS challenge, as passed on the command line by certbot or by lego's provider `exec`.
 #[derive(Debug, Args)]
 pub struct Hook {
     /// The record's name, _acme-challenge.DOMAIN; with KEY_AUTH, the domain [default: from CERTBOT_DOMAIN]

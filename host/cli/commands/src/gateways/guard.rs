@@ -82,8 +82,8 @@ impl Guard {
         let (status, reason) = match self {
             Self::Open => return Ok(()),
             _ if is_browser => (StatusCode::FORBIDDEN, "requests from browsers are refused"),
-            // Check `Host` against DNS rebinding: a rebound page can send a GET without `Origin` or `Sec-Fetch-Site`,
-            // but `Host` still has the page's own name.
+            // Check `Host` to stop DNS rebinding attacks. An attacker's page can send a GET without `Origin` or
+            // `Sec-Fetch-Site`. But `Host` still holds that page's own name.
             Self::Loopback if !host(headers).is_some_and(|host| is_loopback(&host)) => {
                 (StatusCode::FORBIDDEN, "the host must be localhost or a loopback address")
             }

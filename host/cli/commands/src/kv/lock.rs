@@ -24,7 +24,7 @@ use super::requests::{grant, seconds};
 use crate::signals::{Signals, is_from_keyboard};
 use crate::{ClientError, Run, Session};
 
-/// The pause after a request has failed.
+/// The pause before `portolan kv lock` retries a failed API request.
 const AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// The arguments of `portolan kv lock`: the lock to take, and the command to run while holding it.

@@ -23,8 +23,8 @@ pub(crate) fn process(node: &NodeView) -> Option<&str> {
     }
 }
 
-/// Why the rolling restart must not restart a node now, or none if it may. Two kinds of drained replica are no
-/// obstacle: those in `skipped`, and `current`, which the rolling restart has drained itself.
+/// Why the rolling restart must wait before it restarts a node. `None` if it may go on. A drained replica does not
+/// block it if the replica is in `skipped` or is `current`. The rolling restart has drained `current` itself.
 pub(crate) fn obstacle(
     cluster: &ClusterView,
     skipped: &[NodeAddr],

@@ -46,9 +46,9 @@ fn write(file: &Path, package: &Package) -> io::Result<()> {
     fs::write(file, &package.component)?;
     match &package.signature {
         Some(text) => fs::write(beside, text),
-        // Delete the signature file of an earlier version, because the new, unsigned plugin would fail verification
-        // against it. If the plugin file's content has not changed, the signature file stays, because the user may have
-        // signed the plugin.
+        // The new plugin version is unsigned. Delete the earlier version's signature file, because the new version
+        // would fail verification against it. Keep the signature if the plugin's content is unchanged, because the user
+        // may have signed it.
         None if has_stale_signature => fs::remove_file(beside),
         None => Ok(()),
     }

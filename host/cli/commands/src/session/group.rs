@@ -5,7 +5,8 @@ use portolan_api_types::client::{Client, DEFAULT_ADDRESS, Login, Server, TokenSo
 
 use crate::session::error::ClientError;
 
-/// The connection settings for a group from one source: the flags, the variables or a context. Any part may be missing.
+/// The settings for connecting to a Portolan group, as one source gives them: the flags, the environment variables, or
+/// a saved profile (context). Any part may be missing.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) servers: Vec<Server>,
@@ -27,9 +28,9 @@ impl Group {
         addresses.map(parse).collect()
     }
 
-    /// Merges the connection settings. In order of precedence, the sources are the flags, a saved profile (context)
-    /// named by a flag, the environment variables, and any other context. A context is ignored if the chosen servers
-    /// are not among its addresses. Also returns whether the context was used.
+    /// Merges the settings for connecting to a group. A context is a saved profile of such settings. Flags win, then a
+    /// context named by a flag, then environment variables, then any other context. A context is ignored if the chosen
+    /// servers are not among its addresses. Also returns whether the context was used.
     pub(crate) fn choose(
         flags: Self,
         mut variables: Self,

@@ -38,9 +38,9 @@ pub fn json(file: &Path) -> Result<Value, ClientError> {
     })
 }
 
-/// Converts the result of reading a password or credential; `what` names it in messages. Leading or trailing white
-/// space is kept, because it may be part of the secret. It causes a warning, because it may also be a mistake that the
-/// service would report only as a wrong secret.
+/// Turns the result of reading a password or credential into a secret; `what` names it in messages. White space at
+/// either end is kept, because it may be part of the secret. It also prints a warning, because it may be a mistake. The
+/// service would report that only as a wrong secret.
 pub fn secret(what: &str, read: io::Result<SecretText>) -> Result<SecretString, ClientError> {
     let secret =
         read.map_err(|error| ClientError::Usage(format!("cannot read {what}: {error}")))?;

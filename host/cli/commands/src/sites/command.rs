@@ -47,8 +47,7 @@ pub enum SiteCommand {
     /// Manage site resources, which a plugin moves with their site, such as PostgreSQL under Patroni
     #[command(subcommand)]
     Resource(ResourceCommand),
-    /// Add HTTP calls and approvals to a site's evacuation and return, HTTP calls after a site is lost, and checks to
-    /// the prediction of a site's loss
+    /// Manage hooks: HTTP calls, approvals and checks for a site's evacuation, return or loss
     #[command(subcommand)]
     Hook(HookCommand),
     /// Store the secrets that hooks send

@@ -58,7 +58,7 @@ pub struct HookChanges {
     /// (check) [default: both]
     #[arg(long, value_name = "evacuate|return|both|loss|check", value_parser = optional("both", word::<Occasion>))]
     on: Option<Value>,
-    /// The site whose plans include the hook [default: all]
+    /// The site whose evacuation and return plans run the hook [default: all]
     #[arg(long, value_name = "SITE|all", value_parser = optional("all", str::parse::<String>))]
     site: Option<Value>,
     /// Wait for a person to approve this text, instead of calling a URL
@@ -125,8 +125,9 @@ impl CallChanges {
 }
 
 impl HookChanges {
-    /// Applies the flags to a hook, which is either an HTTP call or a wait for a person's approval. Setting one removes
-    /// the other. That also resets the timeout, because the two need very different ones.
+    /// Applies the flags to a hook. A hook is either an HTTP call or a wait for a person's approval. Switching from one
+    /// kind to the other removes the old kind's settings. It also resets the timeout, because the two kinds need very
+    /// different timeouts.
     fn apply(self, call_changes: Fields, mut hook: Fields) -> Result<Fields, ClientError> {
         let mut replaced = self.approval.as_ref().and_then(|_| hook.remove("call"));
         if !call_changes.is_empty() {

@@ -61,8 +61,8 @@ pub struct WindowChanges {
     /// The time zone of --at or --cron, such as Asia/Shanghai or UTC
     #[arg(long, value_name = "NAME")]
     time_zone: Option<String>,
-    /// How long after the window opens the site returns; if omitted, a drill returns at once, and other actions wait
-    /// for you to return the site
+    /// How long the site stays evacuated; if omitted, a drill brings it back at once, and other actions leave that to
+    /// you
     #[arg(long, value_name = "DURATION|none", value_parser = optional("none", milliseconds))]
     duration: Option<Value>,
     /// The site that takes over [default: the next by priority]

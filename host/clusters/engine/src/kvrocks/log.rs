@@ -84,7 +84,8 @@ impl Kvrocks {
         Ok(self.poll(node, from, most).await?.0)
     }
 
-    /// Like [`Self::batches`], and also the node's latest sequence number.
+    /// Reads write batches from a Kvrocks node's log like [`Self::batches`], and also returns the node's latest
+    /// sequence number.
     async fn poll(
         &self,
         node: &NodeAccess,
@@ -171,7 +172,7 @@ impl Kvrocks {
 /// The result of comparing one page of a replica's log with its master's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct LogPage {
-    /// The sequence number of the last write that both nodes have, before the first write that the master lacks.
+    /// The sequence number of the last write that replica and master share before their logs diverge.
     shared: Option<u64>,
     /// How many of the replica's writes the master lacks.
     missing: u64,

@@ -29,8 +29,8 @@ impl Kvrocks {
         }
     }
 
-    /// Asks the target whether the slots have arrived. The target remembers its last import until it restarts, and
-    /// serves the imported slots until a topology names their owner.
+    /// Asks the migration's target node whether the slots have arrived. That node remembers its last import until it
+    /// restarts. It serves the imported slots until it gets a cluster topology that names their owner.
     pub(super) async fn has_arrived(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
         let info = match self.text(&transfer.target, &["CLUSTER", "INFO"]).await {
             Err(NodeError::Refused(_)) => return Ok(Arrival::No),

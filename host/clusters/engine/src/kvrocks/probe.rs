@@ -112,8 +112,8 @@ impl Kvrocks {
         if field(info, "cluster_enabled") != Some("0") {
             let members = self.topology(node).await?.unwrap_or_default().members;
             let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
-            // Send no trial write to a master without slots: it may be fenced for a failover, and then its sequence
-            // number must not change.
+            // Send no test write to a master without slots. Its slots may have been taken away to block writes during a
+            // failover. Its sequence number must then stay unchanged.
             if me.is_none_or(|me| me.slots.is_empty()) {
                 return Ok(None);
             }

@@ -1,8 +1,8 @@
 //! Makes a replica copy all of its master's data again.
 //!
-//! Kvrocks has no command to force a full copy, and `FLUSHALL` does not reset the sequence number. But a replica whose
-//! sequence number is beyond its master's gets a full copy. So the replica becomes a master without slots for a moment,
-//! and logs padding until it is well ahead. It keeps its data until the copy has arrived.
+//! Kvrocks has no command to force a full copy, and `FLUSHALL` does not reset the sequence number. But a replica gets a
+//! full copy if its sequence number is higher than its master's. So the replica briefly becomes a master without slots,
+//! and writes filler entries to its log until it is well ahead. It keeps its data until the copy has arrived.
 
 use portolan_types::message;
 use redis::Cmd;
@@ -13,19 +13,19 @@ use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::topology::{Role, Topology};
 
-/// How many no-op writes are added to a replica's log to push its sequence number past its master's, which makes the
-/// Kvrocks replica copy all data from the master again. The number is larger than the number of writes that a master
-/// accepts while the replica connects.
+/// A Kvrocks replica copies all data again if its sequence number is ahead of its master's. To force that, this many
+/// no-op writes are added to the replica's log. The number exceeds the writes that a master accepts while the replica
+/// connects.
 const LEAD: u32 = 100_000;
-/// The most batches of filler writes that are logged to get a replica's sequence number ahead of its master's, which
-/// forces a full copy.
+/// The most batches of filler writes to add to a Kvrocks replica's log. They push its sequence number past its
+/// master's, which forces a full copy.
 const BATCHES: usize = 50;
 /// Part of the error for a command that a release does not have.
 const NO_COMMAND: &str = "unknown command";
 
 impl Kvrocks {
-    /// Forces a full resynchronisation by adding filler writes to the replica's log until it is ahead of its master's.
-    /// Returns the sequence number of the last filler write.
+    /// Forces a full resynchronisation of a Kvrocks replica. To do so, it adds dummy writes to the replica's log until
+    /// that log is ahead of the master's. Returns the sequence number of the last dummy write.
     pub(super) async fn force_full_sync(
         &self,
         replica: &NodeAccess,
@@ -57,8 +57,8 @@ impl Kvrocks {
     ) -> Result<u64, NodeError> {
         for _ in 0..BATCHES {
             self.pad(replica, LEAD).await?;
-            // Make the last batch of no-op writes in the replica's log a small one. That batch is later read again and
-            // again, to see whether a full resync has replaced the log.
+            // End the padding of the replica's log with a batch of just one no-op write. That last batch should be
+            // small, because it is read repeatedly to see whether a full resync has replaced the log.
             self.pad(replica, 1).await?;
             let ours = self.sequence(replica).await?;
             if ours >= self.sequence(master).await? + u64::from(LEAD / 2) {

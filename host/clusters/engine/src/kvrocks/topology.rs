@@ -57,9 +57,9 @@ impl Clusterx for Kvrocks {
 }
 
 impl Kvrocks {
-    /// Makes a node leave its cluster. A node with keys refuses `CLUSTER RESET`, so it gets two topologies instead: the
-    /// first names the new owners of its slots, and the second has only the node itself. One would not do, because
-    /// slots that a topology does not name stay with their old owner.
+    /// Makes a Kvrocks node leave its cluster. A node with keys refuses `CLUSTER RESET`, so it is sent two topologies
+    /// instead. The first names the new owners of its slots, and the second contains only the node itself. The second
+    /// alone is not enough, because slots that a topology does not name stay with their old owner.
     pub(super) async fn forget_cluster(
         &self,
         node: &NodeAccess,

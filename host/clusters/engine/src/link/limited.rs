@@ -17,8 +17,9 @@ const MAX_ANSWER: usize = 16;
 const MAX_VALUES: usize = 2_048;
 const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
 
-/// State for limiting the size of a reply: the bytes received since the last complete reply, and whether the connection
-/// has sent a command that returns stored data, such as `DUMP`, which raises the limit.
+/// State for limiting the size of a database node's reply. The number counts the bytes received since the last complete
+/// reply. The flag raises the limit. It is set once the connection has sent a command that returns stored data, such as
+/// `DUMP`.
 #[derive(Clone, Default)]
 pub(super) struct Unanswered(Arc<(AtomicUsize, AtomicBool)>);
 

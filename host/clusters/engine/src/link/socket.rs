@@ -131,8 +131,9 @@ pub(crate) async fn is_silent(addr: &NodeAddr) -> bool {
     !timeout(ACCEPT_TIMEOUT, select_all(attempts)).await.is_ok_and(|(is_accepted, ..)| is_accepted)
 }
 
-/// Returns when a server closes an idle connection, or does not accept one. Unsolicited data counts as a close, because
-/// a server sends only its reason for closing without being asked.
+/// Opens an idle connection to the node and waits until the server closes it. Also returns if the server does not
+/// accept the connection. Any data counts as a close, because the only thing that a server sends unasked is its reason
+/// for closing.
 pub(crate) async fn wait_for_close(node: &NodeAccess) {
     let _ = match &node.tls {
         Some(tls) => Box::pin(async { tls.connect(&node.addr).await?.read_u8().await }).await,

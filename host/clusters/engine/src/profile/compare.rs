@@ -111,8 +111,8 @@ impl Profile {
         found
     }
 
-    /// The users, modules and commands that the node `source` has and this node, the master of another shard, lacks.
-    /// Each of the three categories comes with the missing names.
+    /// Lists the users, modules and commands that the node `source` has and this node lacks. The two nodes belong to
+    /// different shards. Each item is one of the three categories, with its missing names.
     pub fn lacks_of(&self, source: &Self) -> Vec<(&'static str, Message)> {
         let is_same_release = self.version == source.version;
         let missing = |ours: &Option<Named>, theirs: &Option<Named>| {
@@ -205,8 +205,7 @@ fn can_be_shown(name: &str, value: &str) -> bool {
             && value.split_whitespace().all(|it| it.trim_end_matches('%').parse::<f64>().is_ok())
 }
 
-/// Lists the named items, such as settings or users, that the master has and that the replica lacks or has with a
-/// different value.
+/// Lists the master's named items, such as settings or users, that are missing or different on the replica.
 fn unlike(ours: &Named, master: &Named) -> Option<Message> {
     let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
     listed(unlike.map(|(name, _)| name.as_str()))

@@ -28,8 +28,8 @@ const TUNING: Names = &[
     "tls-session-*", "*-cron", "compaction-*", "force-compact-*", "max-backup-*", "purge-backup-*", "max-io-mb",
     "rocksdb.block_*", "rocksdb.max_*", "rocksdb.level*", "rocksdb.compression*", "*_cache_size", "*_buffer_size",
 ];
-/// Settings whose differences are ignored because they matter only to a replica or a migration, change with the node's
-/// role, or are checked separately when the outcome of a failover is predicted.
+/// Settings that may differ between a master and its replica. Some matter only to a replica or a migration, and some
+/// change with the node's role. The others are checked separately when the outcome of a failover is predicted.
 #[rustfmt::skip]
 const ROLE: Names = &[
     "replicaof", "slaveof", "masterauth", "masteruser", "primaryauth", "primaryuser", "repl-backlog-*", "repl-diskless-*",

@@ -13,9 +13,9 @@ const CLIENT_NAME: &str = "portolan-rehearsal";
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Asked<'_> {
-    /// Whether a replica is paused. Sends harmless commands that a pause still postpones, and checks in `CLIENT LIST`
-    /// whether their connection is blocked. Returns false if the user may send neither command, or may not list
-    /// clients.
+    /// Whether `CLIENT PAUSE` is in effect on a replica. Sends two harmless commands that a pause would delay, and
+    /// checks in `CLIENT LIST` whether their connection is blocked. Returns false if the database user may send neither
+    /// command, or may not list clients.
     pub(super) async fn postpones_writes(self) -> bool {
         let Self { links, node } = self;
         let asked = async {

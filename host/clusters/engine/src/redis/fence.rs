@@ -37,7 +37,7 @@ impl ReplicaQuorum {
         }))
     }
 
-    /// The commands that fence a master whose shard has `others` other nodes.
+    /// The commands that fence a master, that is, block its writes. `others` is the number of other nodes in its shard.
     pub(crate) fn fence(self, others: usize) -> [Cmd; 2] {
         [
             set_quorum(others.max(1), self.encode()),
@@ -79,8 +79,9 @@ impl Redis {
     }
 }
 
-/// Sets `min-replicas-to-write` and `min-replicas-max-lag` atomically. A special lag value shows that Portolan, not the
-/// operator, has set the count to block writes, so the two must change together.
+/// Sets `min-replicas-to-write` and `min-replicas-max-lag` in one atomic command. Portolan raises the first to block
+/// writes. A special value in the second marks that as Portolan's change, not the operator's. So the two must change
+/// together.
 fn set_quorum(count: usize, max_lag: u64) -> Cmd {
     command(&["CONFIG", "SET", MIN_REPLICAS, &count.to_string(), MAX_LAG, &max_lag.to_string()])
 }

@@ -1,8 +1,8 @@
 //! Holds a Redis replica: keeps it from connecting to its master.
 //!
-//! A replica in cluster mode cannot be detached without losing its data. So its `masterauth` gets a prefix, and the
-//! master refuses its next connection. From the prefix, any later Raft leader can see that the replica is blocked, and
-//! can restore the password.
+//! A replica in cluster mode cannot be detached without losing its data. So Portolan adds a prefix to the replica's
+//! `masterauth` password, and the master refuses its next connection. The prefix shows any later Raft leader that the
+//! replica is blocked. Removing it restores the password.
 
 use portolan_types::message;
 use zeroize::Zeroizing;

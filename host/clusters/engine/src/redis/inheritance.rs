@@ -1,5 +1,6 @@
-//! Corrects the slots that a promoted replica inherits. A replica claims the slots that it *believes* its master to
-//! have, under the highest epoch, but it may have missed the end of a migration.
+//! Corrects the slots that a promoted replica inherits. The replica claims the slots that it *believes* its master had,
+//! and its claim wins because it has the highest epoch. That belief is outdated if the replica missed the end of a
+//! migration.
 
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -14,9 +15,9 @@ use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 impl Redis {
-    /// Before a replica is promoted, tells it which of its master's slots have migrated to another shard, if a node of
-    /// that shard confirms the move. Otherwise the promoted replica would claim those slots, and the other shard would
-    /// lose the slots and delete their keys.
+    /// Tells a replica, before its promotion, which of its master's slots have migrated to another shard. A node of
+    /// that shard must confirm the move. Without this step, the promoted replica would claim those slots. The other
+    /// shard would then lose the slots and delete their keys.
     pub(super) async fn disclaim_lost_slots(
         &self,
         replica: &NodeAccess,
@@ -45,8 +46,8 @@ impl Redis {
         Ok(())
     }
 
-    /// Gives a promoted replica the slots that migrated to its old master shortly before the failover, and that it
-    /// therefore did not take over. Otherwise the old master would keep those slots and remain a master.
+    /// Gives a promoted replica the slots that it missed in the failover. Those migrated to its old master shortly
+    /// before. The old master would otherwise keep them and remain a master.
     pub(super) async fn claim_late_slots(
         &self,
         node: &NodeAccess,
@@ -84,8 +85,8 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// Reads `CLUSTER NODES` at `member`, logging in with the credentials of `node`. `None` unless `member` answers
-    /// promptly.
+    /// Reads `CLUSTER NODES` from the database node `member`, logging in with the credentials of `node`. `None` unless
+    /// `member` answers promptly.
     pub(super) async fn view_beside(
         &self,
         node: &NodeAccess,

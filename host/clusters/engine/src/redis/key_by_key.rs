@@ -19,7 +19,7 @@ use crate::migration::{Migration, MigrationState, Transfer};
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet};
 
-/// How long one call keeps moving the keys of a slot migration before it returns to its caller.
+/// A slot migration moves its keys in time slices of this length. After each slice, control returns to the caller.
 pub(super) const SLICE: Duration = Duration::from_millis(300);
 /// How many keys one `MIGRATE` moves. Source and target are blocked meanwhile.
 const KEYS_AT_ONCE: usize = 100;
@@ -31,7 +31,7 @@ const SILENCE_MS: (u64, u64) = (1_500, 20_000);
 const BYTES_PER_MS: u64 = 8 << 10;
 /// The error code with which `MIGRATE` fails if the target node already has one of the keys.
 const BUSY_KEY: &str = "BUSYKEY";
-/// Part of the error of a source that is told to give up a slot in which it still has keys.
+/// Part of the error that a migration's source node returns when it is told to give up a slot that still has keys.
 const HAS_KEYS: &str = "still hold keys";
 
 /// The result of working on one slot for one time slice.

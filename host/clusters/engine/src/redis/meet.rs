@@ -147,8 +147,8 @@ impl Redis {
         }))
     }
 
-    /// Gives a new node a distinct configuration epoch, so that the masters need not resolve epoch collisions. Replicas
-    /// get the lower epochs: Valkey ignores a replica whose master has a lower epoch than the replica once had.
+    /// Gives a new node a unique configuration epoch, so that the masters need not resolve epoch collisions. Replicas
+    /// get lower epochs than masters. Valkey would ignore a replica that once had a higher epoch than its master.
     async fn set_first_epoch(
         &self,
         node: &NodeAccess,

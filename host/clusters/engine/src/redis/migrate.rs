@@ -1,9 +1,9 @@
 //! Moves slots with their keys from one master to another.
 //!
-//! If the source supports atomic migration (`CLUSTER MIGRATESLOTS`, Valkey 9), that is used, and all slots change their
-//! owner at once. Otherwise they are moved [key by key](super::key_by_key). Keys are also moved one by one if the
-//! atomic migration has failed several times (as it does under heavy writes to the slots), if some keys of a slot have
-//! already moved, or if the replication user may not write at the target.
+//! If the source supports atomic migration (`CLUSTER MIGRATESLOTS`, Valkey 9), all slots change their owner at once.
+//! Otherwise they are moved [key by key](super::key_by_key). Three other cases also use that method. The atomic
+//! migration has failed several times, as it does under heavy writes to the slots. Or some keys of a slot have already
+//! moved. Or the replication user may not write at the target.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,7 @@ use crate::node::NodeError;
 use crate::rehearsal::may_import;
 use crate::slots::{SlotRange, SlotSet};
 
-/// After this many failed atomic migrations, the engine moves the slots key by key.
+/// How often the server's own atomic slot migration may fail. After that, Portolan moves the slots key by key.
 const OWN_ATTEMPTS: u32 = 3;
 
 /// Part of the error for a subcommand that the server does not know.
@@ -169,8 +169,8 @@ impl Redis {
         if self.is_under_way(transfer, &open).await? {
             return self.key_by_key(transfer, &open).await.map(Some);
         }
-        // No key-by-key move is under way that would have to be finished first, so move the remaining slots with the
-        // server's atomic slot migration.
+        // Move the remaining slots with the server's atomic slot migration. That is possible here, because no slot is
+        // in the middle of being moved key by key.
         self.start_atomic(transfer).await?;
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         Ok(Some(Migration::new(slots, to, MigrationState::Running)))

@@ -1,9 +1,9 @@
 //! Keeps a half-moved slot consistent when the source of its migration is replaced.
 //!
-//! A Redis replica is not told that a slot of its master is *migrating*. If it is promoted without that mark, it tells
-//! clients that the already moved keys do not exist, and lets them create those keys again. Also, the migration's
-//! target ignores gossip about a slot that it is importing, so it does not learn of the new source and keeps waiting
-//! for the old one.
+//! A Redis replica is not told that a slot of its master is *migrating*. If it is promoted without knowing that, it
+//! tells clients that the moved keys do not exist. It also lets them create those keys again. The migration's target
+//! node ignores gossip about a slot that it is importing. So it does not learn of the new source, and keeps waiting for
+//! the old one.
 
 use std::time::Duration;
 
@@ -51,8 +51,9 @@ impl Redis {
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Tells a master which node now owns each slot that the master is importing, if the slot's previous owner was
-    /// replaced. Also clears importing and migrating marks that are left over from finished migrations.
+    /// A failover may have replaced the node from which a master is importing slots. This tells the master the new
+    /// owner of each such slot. It also clears importing and migrating marks that are left over from finished
+    /// migrations.
     pub(super) async fn follow_sources(
         &self,
         node: &NodeAccess,
@@ -88,9 +89,9 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// Whether a node lists a slot as importing although the slot's owner is not migrating it. Any keys that the node
-    /// has in that slot are then stale, from a time when it owned the slot. A later migration would wrongly prefer them
-    /// to the owner's keys.
+    /// Whether a node marks a slot as importing while the slot's owner is not migrating it. The node's keys in that
+    /// slot are then stale: they date from when it owned the slot. A later migration would wrongly keep them instead of
+    /// the owner's keys.
     async fn is_leftover(
         &self,
         node: &NodeAccess,
@@ -99,8 +100,8 @@ impl Redis {
         marked_by: Instant,
     ) -> Result<bool, NodeError> {
         if self.keys_in(node, 0, &slot.into()).await? == 0 {
-            // A migration that is just beginning first marks the slot as importing at its target, so give it time to
-            // mark the slot as migrating at its source.
+            // The slot may belong to a migration that is just starting. A migration first marks the slot as importing
+            // on the target node. Give it time to also mark the slot as migrating on the source node.
             sleep_until(marked_by).await;
         }
         let theirs = self.view_beside(node, owner).await;
@@ -108,8 +109,9 @@ impl Redis {
             .is_some_and(|it| it.me().slots.contains(slot) && !it.me().migrating.contains(slot)))
     }
 
-    /// Flushes a former master that has no slots and no replica, if all its keys are stale keys of slots that have
-    /// migrated away. With keys, it refuses to become a replica. Returns whether it was flushed.
+    /// Deletes all keys of a former master, because Redis refuses to make a node with keys a replica. The node must
+    /// have no slots and no replica. All its keys must be leftovers of slots that have migrated away. Returns whether
+    /// it was flushed.
     pub(super) async fn drop_migrated_keys(
         &self,
         node: &NodeAccess,
@@ -162,7 +164,8 @@ impl Redis {
         self.links.ask_all::<Value>(target, &commands).await.map(|_| true)
     }
 
-    /// Marks a half-moved slot as migrating and importing again after its source was replaced. Implements
+    /// Restores the state of a half-moved slot after a failover of the migration's source master. The slot is marked as
+    /// migrating at the new source, and as importing at the target. Implements
     /// [`EngineCommands::reopen`](crate::EngineCommands::reopen).
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
@@ -185,9 +188,9 @@ impl Redis {
             match self.set_conflicts_aside(transfer, slot, &moved).await {
                 Ok(count) => conflicts += count,
                 Err(error) => {
-                    // The keys that exist at both source and target could not be saved under other names, so clear the
-                    // slot's migrating state again. This keeps the migration from overwriting the target's keys with
-                    // the source's copies.
+                    // Some keys exist at both source and target, and saving the source's values under other names
+                    // failed. Clear the slot's migrating state again, so that the migration does not overwrite the
+                    // target's values.
                     let _ = self
                         .execute(
                             &transfer.source,
@@ -201,8 +204,8 @@ impl Redis {
         Ok(conflicts)
     }
 
-    /// Finds the moved keys that also exist at the source with another value, and stores the source's copies under
-    /// other names at the target. Returns how many there were.
+    /// Finds migrated keys that the source node also has, with a different value. Saves the source's values at the
+    /// target node under other key names. Returns the number of such keys.
     async fn set_conflicts_aside(
         &self,
         transfer: &Transfer,

@@ -1,13 +1,13 @@
 //! Makes a replica the master.
 //!
-//! The replica is promoted without the votes of the other masters, because a majority of Portolan's voters has already
-//! decided. Their election is unreliable: masters vote for a shard only once in twice their `cluster-node-timeout`, and
-//! for one shard per epoch. And Redis 7 counts the votes of its last election again, becomes the master under its old
+//! The promotion skips Redis Cluster's election, because a majority of Portolan's voters has already decided. That
+//! election is unreliable. A master votes for a shard only once in twice its `cluster-node-timeout`, and for only one
+//! shard per epoch. Redis 7 also counts the votes of its last election again. It then becomes the master under its old
 //! epoch, and loses to the old master a moment later.
 //!
-//! On Valkey 9, an election is tried before `TAKEOVER`. If a Valkey 9 node deletes keys of a migration as it becomes
-//! the master, it replicates the `TAKEOVER` that promoted it, and its replicas execute that and crash (seen with
-//! 9.1.2).
+//! On Valkey 9, an election is tried first, because `TAKEOVER` can crash replicas (seen with 9.1.2). The crash happens
+//! if the node deletes keys of a slot migration while it becomes the master. The node then replicates the `TAKEOVER`
+//! command, and its replicas execute it and crash.
 
 use std::time::Duration;
 
@@ -108,8 +108,8 @@ impl Redis {
                      failed"
                 )))
             }
-            // The current master is loading or stuck in a script, but the other nodes still see it as alive. Respect
-            // their election of that master: refuse the promotion unless Portolan has explicitly chosen this replica.
+            // The current master is loading data or stuck in a script. The other nodes elected it, and still see it as
+            // alive. So refuse the promotion unless Portolan has explicitly chosen this replica.
             OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
             OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
                 // Read `CLUSTER NODES` again: the nodes may have elected another replica during the wait for a hung
@@ -140,8 +140,8 @@ impl Redis {
         }
     }
 
-    /// Promotes a replica whose master still answers. With `may_stay`, a master that has restarted and accepted writes
-    /// since then is not replaced, because nobody has checked its data yet and it may have lost nothing.
+    /// Promotes a replica whose master still answers. With `may_stay`, the master is kept if it has restarted and has
+    /// accepted writes since. Its data is not checked yet, and it may have lost nothing.
     async fn hand_over(
         &self,
         node: &NodeAccess,
@@ -180,7 +180,8 @@ impl Redis {
         self.switch_in_turn(node, old, Some(topology), &mut None).await
     }
 
-    /// Fences a restarted master unless it has accepted writes since its start. Returns whether it has accepted none.
+    /// Blocks writes on a restarted master, unless it has already accepted some since its start. Returns true if it has
+    /// accepted none.
     async fn fence_if_unwritten(&self, master: &NodeAccess) -> Result<bool, NodeError> {
         // Block the master's writes before counting them, so that the count is final. If Portolan's database user may
         // not change settings, the block is refused and the writes are only counted.
@@ -258,9 +259,9 @@ impl Redis {
         switched
     }
 
-    /// Waits until a new replica has learnt through gossip which slots its master serves. A failover before that would
-    /// lose data on Valkey 9. The replica would claim only the slots in which it has keys, and the old master would
-    /// delete its keys in those slots while keeping the remaining slots.
+    /// Waits until a new replica has learnt through gossip which slots its master serves. On Valkey 9, a failover
+    /// before that would lose data. The replica would claim only the slots in which it has keys. The old master would
+    /// delete its keys in those slots, and keep the other slots.
     async fn hears_of_slots(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + GOSSIP;
         loop {
@@ -294,9 +295,9 @@ impl Redis {
                 return Err(replaced_by(addr.unwrap_or(&old.addr)));
             }
             let has_all = ours.has_caught_up_with(&theirs);
-            // A replica that has all of the old master's writes counts as ready for promotion only while the old master
-            // still has the master role. Once the old master steps down, its replicas disconnect from it a moment
-            // later.
+            // The replica is ready for promotion if it has all of the old master's writes and that node is still a
+            // master. The second condition is needed because replicas disconnect from a master just after it steps
+            // down.
             if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
             }
@@ -402,9 +403,8 @@ impl Redis {
     }
 }
 
-/// Whether an automatic failover has given up this replica's master as dead, so that the replica may be promoted
-/// without the master's last writes. False for a manual failover, which must lose no write even if the master is
-/// unreachable.
+/// Whether an automatic failover has declared this replica's master dead. The replica may then be promoted without the
+/// master's last writes. False for a manual failover, which must lose no write even if the master is unreachable.
 pub(super) fn has_given_up_master(view: &GossipView, topology: &Topology) -> bool {
     let master = view.me().master.as_ref();
     topology.histories.iter().any(|it| Some(&it.id) == master && it.shared_up_to.is_some())

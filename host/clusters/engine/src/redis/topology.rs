@@ -23,8 +23,8 @@ pub(super) const GOSSIP: Duration = Duration::from_secs(5);
 const MEETS_ARRIVE: Duration = Duration::from_millis(300);
 
 impl Redis {
-    /// Makes a node forget its cluster. A `MEET` that is still on its way would introduce it to all nodes again, so this
-    /// is repeated until it stays alone.
+    /// Makes a node forget its cluster, and repeats this until the node stays alone. A `CLUSTER MEET` message that is
+    /// still on its way would make it rejoin.
     pub(super) async fn leave_cluster(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + GOSSIP;
         while Instant::now() < deadline {
@@ -122,8 +122,8 @@ impl Redis {
     ) -> Result<Pushed, NodeError> {
         let id = &member.id;
         let followed = self.follow_sources(node, view, topology).await?;
-        // Set `min-replicas-to-write` at once only on a node that is to be a master. On a replaced master, that setting
-        // blocks writes, and must stay until the node has become a replica.
+        // Set `min-replicas-to-write` right away only on a node that is to be a master. On a replaced master, the
+        // current value is what blocks writes. It must stay until the node has become a replica.
         if member.master.is_none() {
             self.set_write_quorum(node, topology).await?;
         }
@@ -297,8 +297,8 @@ impl Redis {
         }
     }
 
-    /// Resets a node that replicates a master of another shard, which makes it an empty master. Without `force`, this
-    /// is refused if Portolan does not know that master, because a failover may have made it the node's rightful
+    /// Resets a node that replicates from a master of another shard. The node becomes an empty master. If Portolan does
+    /// not know that other master, the reset needs `force`. A failover may have made that master the node's rightful
     /// successor.
     async fn free(
         &self,
@@ -433,7 +433,7 @@ impl Redis {
     }
 }
 
-/// Whether the node `id`, which is to become a master, currently follows a node of its own shard.
+/// Whether the node `id` currently replicates from a node of its own shard. The node is about to become a master.
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
     let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();

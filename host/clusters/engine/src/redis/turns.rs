@@ -13,11 +13,10 @@ use crate::names::NodeId;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Turn {
     /// Allows only one planned failover to a given replica at a time. Otherwise an API request and an automatic repair
-    /// could both pause the same master, and the first to give up would unpause it while the other still needs the
-    /// pause.
+    /// could both pause the same master. The first to give up would then end the pause while the other still needs it.
     Replica,
-    /// A permit to pause a master's writes for a handover. At most two masters of a cluster are paused at a time, so
-    /// that a paused master waits for at most one other handover.
+    /// A permit to pause a master's writes while it hands its role to a replica. At most two masters of a cluster are
+    /// paused at a time. So a paused master waits for at most one other handover.
     Pause,
     /// Allows only one promotion at a time in a cluster, because masters vote only once per epoch. It also keeps two
     /// replicas from taking over with the same epoch. Redis resolves such a collision later by raising one node's
@@ -33,8 +32,8 @@ type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 
 impl Turns {
-    /// Waits for a permit of the kind `turn`, which a planned failover needs. `id` selects the semaphore: pass the
-    /// replica's id for `Turn::Replica`, and otherwise the lowest node id in the cluster.
+    /// Waits for a semaphore permit, which limits how many planned failovers run at once. `turn` and `id` select the
+    /// semaphore. For `Turn::Replica`, `id` is the replica's id. Otherwise it is the lowest node id in the cluster.
     pub(super) async fn take(&self, turn: Turn, id: &NodeId) -> Option<OwnedSemaphorePermit> {
         // Acquiring cannot fail, because these semaphores are never closed.
         self.queue(turn, id).acquire_owned().await.ok()

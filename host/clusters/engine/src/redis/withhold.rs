@@ -1,8 +1,8 @@
 //! Keeps a master from sending a copy of its data, while it goes on serving its clients.
 //!
-//! A replica keeps its own data until a full copy begins to arrive, and a master waits `repl-diskless-sync-delay`
-//! before it sends one. So that delay is set to decades. The operator's own settings are saved in its low bits, so that
-//! any leader can restore them.
+//! A replica keeps its own data until a full copy begins to arrive. A master waits `repl-diskless-sync-delay` before it
+//! sends one, so Portolan sets that delay to decades. The low bits of the delay encode the operator's original
+//! settings, so that any Raft leader can restore them.
 
 use super::Redis;
 use crate::link::command;

@@ -22,8 +22,8 @@ const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 
 struct LastWrite {
     state: DataState,
-    /// The node's replication offset at the first probe that showed its data in the current state, that is, just after
-    /// the last write.
+    /// The node's replication offset just after its last write. It comes from the first probe that showed the data in
+    /// its current state.
     sequence: u64,
     probed_at: Instant,
 }

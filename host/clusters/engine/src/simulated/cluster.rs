@@ -23,8 +23,8 @@ use crate::slots::{SLOTS, SlotRange, SlotSet};
 
 /// How long a master refuses writes after it has started.
 const WRITABLE_DELAY: Duration = Duration::from_secs(2);
-/// Bounds for the delay, normally the node timeout, before a master that was in a minority partition serves clients
-/// again.
+/// The shortest and longest delay before a master serves clients again after it was in a minority partition. Within
+/// these bounds, the delay is the node timeout.
 const REJOIN_DELAY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// The state of a slot whose migration is in progress: migrating to another node, or importing from one. Holds that

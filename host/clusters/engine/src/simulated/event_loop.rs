@@ -1,8 +1,8 @@
 //! The order in which a server reads commands, carries them out, and answers.
 //!
-//! One turn of the event loop reads the sockets in the order in which they became readable, and sends all replies
-//! afterwards. So after a stall, `CLIENT KILL` drops the replies to the commands that came before it. The kernel
-//! accepts connections for a stalled server, which reads them only in its second turn after the stall.
+//! One turn of the event loop reads the sockets in the order in which they became readable. It sends all replies
+//! afterwards. So after a stall, `CLIENT KILL` drops the replies to the commands that came before it. The kernel still
+//! accepts connections while the server is stalled. The server reads those only in its second turn after the stall.
 
 use std::collections::VecDeque;
 use std::task::Waker;

@@ -79,8 +79,8 @@ impl Server {
         self.process.upstream.as_mut()?.link.as_mut()
     }
 
-    /// Makes this server a replica of `host`. As recorded from real servers, a former master keeps its replication id
-    /// and offset until it is linked.
+    /// Makes this simulated server a replica of `host`. A former master keeps its replication id and offset until it
+    /// has connected to `host`, as real servers do.
     pub(super) fn set_master(&mut self, host: String) {
         self.process.upstream = Some(Upstream::new(host));
         self.is_due = true;

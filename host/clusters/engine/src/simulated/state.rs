@@ -34,7 +34,7 @@ impl fmt::Display for ServerId {
 /// Where a connection comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// The connection comes from Portolan's engines.
+    /// The connection to the simulated server comes from Portolan itself.
     Portolan,
     /// A client on a machine of its own.
     Application,

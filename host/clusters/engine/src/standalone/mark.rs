@@ -4,9 +4,9 @@
 //! by clients. So Portolan keeps a random *tag* and the topology version in settings that do not change what the server
 //! does: a word in the process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
 //!
-//! A node's id is its tag and a hash of its data directory's path. The tag decides, since an operator may move the
-//! directory. A server without a tag can be the node only if it has the same directory. In containers, all servers have
-//! the same path, so the caller needs more evidence before it changes an untagged server.
+//! A node's id consists of its random tag and a hash of its data directory's path. Nodes are matched by the tag,
+//! because an operator may move the directory. A server without a tag matches only if it has the same directory. In
+//! containers all servers have the same path, so the caller needs more evidence before it changes an untagged server.
 
 use std::collections::HashMap;
 
@@ -27,8 +27,8 @@ const TITLE: &str = "proc-title-template";
 const TITLE_PREFIX: &str = "portolan:";
 /// The word in the process title that marks a paused node, because `INFO` does not show a pause before Redis 8.
 const TITLE_FENCED: &str = "portolan:fenced";
-/// The Kvrocks settings in which Portolan stores the random number that identifies the node (`TAG`) and the topology
-/// version (`VERSION`), each with its default value.
+/// Portolan reuses two Kvrocks settings to store its own values on a node. `TAG` holds a random number that identifies
+/// the node, and `VERSION` holds the topology version. Each constant is the setting's name and its default value.
 const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
 const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
 
@@ -106,7 +106,8 @@ impl Mark {
         self.stamp = None;
     }
 
-    /// The node's id: its random tag (0 if it has none), followed by a hash of its data directory's path.
+    /// The node's id, in hexadecimal. It begins with the random number that Portolan stored on the server, or 0 if
+    /// there is none. A hash of the data directory's path follows.
     pub(super) fn id(&self) -> String {
         let tag = self.stamp.map_or(0, |(tag, _)| tag);
         format!("{tag:08x}{:.32x}", Sha256::digest(&self.directory))
@@ -117,8 +118,8 @@ impl Mark {
     }
 }
 
-/// Creates the node id for a server that joins a replica set. It replaces the leading digits of `probed`, the id read
-/// from the server, with a new random number by which Portolan recognises the server later.
+/// Creates the node id for a server that joins a replica set. `probed` is the id read from the server. Its leading
+/// digits are replaced with a new random number, the tag. Portolan later recognises the server by that tag.
 pub fn tagged_anew(probed: &NodeId) -> NodeId {
     let tag = rand::random_range(BASE..2 * BASE);
     let id = format!("{tag:08x}{}", &probed.as_str()[TAG_DIGITS..]);

@@ -32,29 +32,29 @@ impl Standalone {
                 // started. Otherwise its offset does not show which writes were replicated.
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
-                // The node's topology is current and makes it a replica, so someone other than Portolan has promoted
-                // it. Count its writes from the offset of that promotion.
+                // The node acts as a master, although its up-to-date topology makes it a replica. So someone other than
+                // Portolan has promoted it. Count its writes from the replication offset of that promotion.
                 None => probe.lineage.as_ref().and_then(|it| Some(it.parent.as_ref()?.1)),
             },
             _ => None,
         };
         let calls = since_start.writes;
-        // The new master's replication history can show that it has some of this node's writes, which are then not
-        // lost. Fetch that history only if the master could have any of them, because the master may not answer.
+        // The new master may have some of this node's writes, which are then not lost. Its replication history shows
+        // that. Fetch the history only if this case is possible, because the master may not answer.
         let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
         let master = topology
             .master_of(&history.id)
             .filter(|_| calls > 0 && (was_replica || shared.is_some()));
         let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
         let both = master.as_ref().zip(probe.lineage.as_ref());
-        // If the node was promoted while it was a replica of the current master, count its own writes from the
-        // replication offset of that promotion. Such a promotion happens when the command waits in a stalled replica's
-        // socket, and runs only after the failover was cancelled.
+        // The node may have been promoted while it was a replica of the current master. If so, count its own writes
+        // from the replication offset of that promotion. This happens when the promotion command waits in a stalled
+        // replica's socket, and runs only after the failover was cancelled.
         let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
-                // Do not count writes as lost that the new master still received between the failover decision and its
-                // promotion.
+                // The new master may have received more writes between the failover decision and its promotion. Do not
+                // count those as lost.
                 let shared =
                     shared.max(both.map_or(0, |(master, own)| master.continues_up_to(own)));
                 calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE)

@@ -15,9 +15,9 @@ use crate::node::{NodeAccess, NodeError, Probe};
 use crate::sentinel::HELLO_CHANNEL;
 use crate::topology::Role;
 
-/// The made-up master addresses that a Kvrocks node is told to follow, to keep it from its real master (`HELD`) or to
-/// stop its writes (`FENCED`). As a replica, the node refuses writes and still feeds its own replicas. The ports are
-/// privileged and unassigned; port 0 would keep Kvrocks from starting once it is in the configuration file.
+/// Fake master addresses that a Kvrocks node is told to follow. `HELD` keeps it from its real master, and `FENCED`
+/// stops its writes. As a replica, the node refuses writes but still feeds its own replicas. The ports are privileged
+/// and unassigned. Port 0 is not used: in the configuration file, it would keep Kvrocks from starting.
 pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
 pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
 

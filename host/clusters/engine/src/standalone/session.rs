@@ -1,8 +1,9 @@
 //! Changes a node outside cluster mode.
 //!
-//! `REPLICAOF` carries no version, so a late one from another member could undo a failover. Each change therefore first
-//! reads the topology version in the node's settings, and acts on a dedicated connection that is never reopened. A role
-//! change or a fence closes the connections of all other changes, which then have to read the version again.
+//! `REPLICAOF` carries no version, so a delayed one from another member could undo a failover. So each change first
+//! reads the topology version from the node's settings. It then acts on a dedicated connection, which is never
+//! reopened. Changing the node's role or blocking its writes closes the connections of all other changes. Those must
+//! then read the version again.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -28,14 +29,14 @@ const CLIENT_NAME: &str = "portolan-change";
 /// How many times a change to a node is attempted. A retry is needed when a concurrent change to the same node closes
 /// this change's connection.
 const ATTEMPTS: usize = 4;
-/// The length of a fence's `CLIENT PAUSE`, in milliseconds. A fence should last until Portolan lifts it, but a pause
-/// needs a timeout, so this is a year.
+/// The timeout, in milliseconds, of the `CLIENT PAUSE` that blocks a master's writes. The block should last until
+/// Portolan lifts it. But the command requires a timeout, so this is a year.
 const PAUSE_MS: &str = "31536000000";
 /// How long a restarted master is paused, in milliseconds. The pause expires by itself in case no leader comes to check
 /// the master.
 const RESTART_PAUSE_MS: &str = "60000";
-/// A restarted server that does not answer within this time is assumed to be loading its data. It is then sent a write
-/// pause at once, because it could accept writes before Portolan has read its answer.
+/// A restarted server is assumed to be loading its data if it does not answer within this time. Portolan then tells it
+/// to pause writes, without waiting for the answer. Otherwise it could accept writes before Portolan has checked it.
 const SLOW_START: Duration = Duration::from_millis(100);
 /// The length, in milliseconds, of the `CLIENT PAUSE` that keeps a slowly restarting master from accepting writes while
 /// Portolan checks its identity. This is the only command that changes an unidentified server, and is harmless because
@@ -44,9 +45,9 @@ const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
-/// How many times, and at what interval, `SLAVEOF` is retried at a Kvrocks node that refuses it because it still lists
-/// the new master as its own replica. Portolan disconnects the node's clients meanwhile, because the node answers
-/// nothing for up to a second when it changes its master.
+/// The number of `SLAVEOF` retries at a Kvrocks node, and their interval. The node refuses the command while it still
+/// lists the new master as its own replica. Portolan disconnects the node's clients meanwhile, because a change of
+/// master stalls the node for up to a second.
 const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 
 /// A change to make at a standalone node.
@@ -61,7 +62,8 @@ pub(super) enum NodeOperation<'a> {
     Fence,
     /// Makes the node follow no master (`SLAVEOF NO ONE`).
     Unlink,
-    /// Makes a Redis or Valkey replica request a full copy, if the replica still has this topology.
+    /// Makes a Redis or Valkey replica request a full copy of its master's data. This happens only if the replica is
+    /// still configured with the given cluster topology.
     CopyAnew(&'a Topology),
     /// Saves the node's role, identity and topology version in its configuration file.
     Persist,
@@ -84,9 +86,9 @@ impl Standalone {
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
-            // The restarted server is slow to answer, so pause its writes briefly while waiting. The pause is left to
-            // expire, because `CLIENT UNPAUSE` would also end any other pause. An error from this `CLIENT PAUSE` is
-            // ignored, because the longer pause that this function sends later would fail too.
+            // The restarted server is slow to answer, so pause its writes briefly while waiting. Let the pause expire,
+            // because `CLIENT UNPAUSE` would also end any other pause. Ignore an error here: a longer pause is sent
+            // below, and it would fail too.
             Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
@@ -95,9 +97,9 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
-            // The server's settings no longer contain the node id that Portolan stored in them, so only its data can
-            // show whether it is the expected node. While it is still loading that data, renew the write pause and have
-            // the caller retry.
+            // Portolan stored a node id in the server's settings, but it is gone. Now only the server's data can show
+            // whether it is the expected node. While the data is still loading, renew the write pause and have the
+            // caller retry.
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
@@ -277,9 +279,9 @@ impl Session<'_> {
                 Err(NodeError::Refused(reason))
                     if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
                 {
-                    // This node refuses to follow the new master while it lists that master as its own replica. Drop
-                    // its replica connections, but only after the new master's promotion: a disconnected Kvrocks
-                    // replica sleeps for a second, which would delay the promotion.
+                    // This node refuses to follow the new master as long as it lists that master as its own replica. So
+                    // drop this node's replica connections, but only once the new master is promoted. A disconnected
+                    // Kvrocks replica sleeps for a second, which would delay the promotion.
                     if !self.is_replica(master).await {
                         self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])]).await?;
                     }
@@ -311,16 +313,16 @@ impl Session<'_> {
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
         if !self.before.is_fenced {
-            // Before fencing the master (blocking its writes), store the new topology version on it and close
-            // Portolan's other connections that are changing it. One of those could be applying an older topology,
-            // which would lift the fence after the controller has seen it and completed the handover. When such an
-            // update retries, it finds the newer version.
+            // This master is about to be fenced: its writes will be blocked. First store the new topology version on
+            // it, and close Portolan's other connections that are changing it. One of them could be applying an older
+            // topology. That would lift the fence, even after the controller has seen the fence and switched masters.
+            // If such an update retries, it now finds the newer version.
             self.send(self.mark.commands()).await?;
             self.close_other_sessions().await?;
         }
         self.stop_writes().await?;
-        // Stop the writes again if another Portolan connection was changing this node. That connection may have applied
-        // an older topology, in which the node is still the master, and so allowed writes again.
+        // Block the writes again if another Portolan connection was changing this node. That connection may have
+        // applied an older topology, with the node still as master. That would have unblocked the writes.
         if self.close_other_sessions().await? {
             self.stop_writes().await?;
         }
@@ -335,9 +337,9 @@ impl Session<'_> {
                 self.send(self.mark.commands()).await
             }
             Standalone::Redis(_) => {
-                // Send a 1 ms pause first, which fails if this user may not run `CLIENT PAUSE`. The next request sets
-                // both the long pause and a flag that records it. If only its pause were refused, the flag would
-                // wrongly show the node as paused.
+                // Test with a 1 ms pause whether this user may run `CLIENT PAUSE`. The next request sends the long
+                // pause together with a flag that marks the node as paused. Without the test, the pause could be
+                // refused while the flag is still set.
                 self.send([pause("1")]).await?;
                 self.mark.is_paused = true;
                 self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands())).await
@@ -362,8 +364,9 @@ impl Session<'_> {
         }
     }
 
-    /// Stores the node's identity and topology version in its settings, and ends any write pause. The flag that records
-    /// the pause is cleared in the same request, so that the flag and the pause stay consistent.
+    /// Writes the node's identity and topology version into its server settings, and ends any write pause. The settings
+    /// also hold a flag that says whether writes are paused. The same request clears that flag, so it always matches
+    /// the pause.
     async fn write_mark(&mut self) -> Result<(), NodeError> {
         self.mark.is_paused = false;
         let mut commands = self.mark.commands();

@@ -108,7 +108,8 @@ impl Dataset {
         }
     }
 
-    /// Whether the master's log contains the last entry of this log.
+    /// Whether this simulated node can go on replicating from `master`. It can if its own log is empty, or if the
+    /// master's log contains its last entry.
     pub(super) fn is_continued_by(&self, master: &Self) -> bool {
         self.log.last().is_none_or(|last| master.has(last))
     }
@@ -125,7 +126,8 @@ impl Dataset {
         }
     }
 
-    /// Compares this log with a master's, from the last entry at or before `from` that both have.
+    /// Compares this simulated node's write log with a master's. The comparison starts at the last entry that both logs
+    /// share, at or before the sequence number `from`.
     pub(super) fn compare(&self, master: &Self, from: u64) -> Option<LogComparison> {
         let before = &self.log[..self.place_of(from + 1)];
         let start = before.iter().rposition(|entry| master.has(entry));
@@ -152,7 +154,7 @@ impl Dataset {
         ours.is_some_and(|ours| Arc::ptr_eq(&ours.change, &entry.change))
     }
 
-    /// The index in the log of the write with this sequence number.
+    /// Finds the write with this sequence number in the simulated node's replication log, and returns its index.
     fn place_of(&self, sequence: u64) -> usize {
         self.log.partition_point(|entry| entry.sequence < sequence)
     }

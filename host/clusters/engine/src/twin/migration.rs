@@ -173,7 +173,7 @@ impl TwinNode {
         Ok(export.filter(|_| self.role() == Role::Master).map(Export::report))
     }
 
-    /// Whether a migration of these slots has arrived at this node.
+    /// How far an incoming migration of these slots has progressed at this simulated node.
     pub(super) fn arrival(&self, slots: SlotRange) -> Arrival {
         let import = self.run.import.as_ref();
         let import = import.filter(|it| it.slots == slots && self.role() == Role::Master);

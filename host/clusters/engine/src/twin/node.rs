@@ -79,8 +79,8 @@ pub(super) struct ProcessState {
     /// The node's last outgoing migration. `import` is its last incoming one.
     pub(super) export: Option<Export>,
     pub(super) import: Option<SlotImport>,
-    /// Slots that this node has migrated away and that no topology assigns to their target yet, each with the target's
-    /// address.
+    /// The slots that this node has migrated away, each with the target node's address. A slot stays listed until a
+    /// topology assigns it to that target.
     pub(super) sent: Vec<(SlotRange, NodeAddr)>,
     /// Slots that this node has received, and that no topology gives to it yet.
     pub(super) received: SlotSet,
@@ -111,7 +111,8 @@ pub(super) struct TwinNode {
     pub(super) data: Dataset,
     pub(super) membership: Option<KnownTopology>,
     pub(super) has_topology_on_disk: bool,
-    /// Whether the node is kept from its master, by a topology that names a master that does not exist.
+    /// Whether the node's replication is stopped. Portolan stops it by sending a topology that names a nonexistent
+    /// master.
     pub(super) is_held: bool,
     /// A counter that grows with each start of the node, and so identifies its current process.
     pub(super) starts: u64,

@@ -1,5 +1,5 @@
-//! Tests how a simulated server handles the commands that wait in its sockets. The simulation's results for fences
-//! depend on this behaviour.
+//! Tests how a simulated server handles the commands that wait in its sockets. The simulation relies on this when it
+//! tests fences, the commands that block a master's writes.
 
 use std::time::Duration;
 

@@ -14,19 +14,20 @@ use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
 
-/// The running checks of whether a node is silent, by node. Each task returns true if its node does not answer.
+/// The running tasks that check whether a database node answers, by node id. A task returns true if its node does not
+/// answer.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
-/// The number of missed probes after which the leader runs the last two probes before a failover concurrently, to fail
-/// over sooner. `None` if probes never overlap: either `failover_after` is below 3, or the options leave a pause
-/// between probes.
+/// To fail over sooner, the leader runs the last two probes of a failing master concurrently. Returns the number of
+/// missed probes after which those two start. `None` if probes never overlap: either `failover_after` is below 3, or
+/// the options leave a pause between probes.
 fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     let are_back_to_back = options.probe_timeout() >= options.probe_interval().mul_f64(RECHECK);
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)
 }
 
-/// The masters that have already missed so many probes that missing this round's will mark them as down. In a sharded
-/// cluster, masters without replicas are left out.
+/// The masters that will count as down if they also miss this round's probe. In a sharded cluster, masters without
+/// replicas are left out.
 pub(super) fn masters_in_doubt<'a>(
     cluster: &'a Cluster,
     options: &ShardsOptions,
@@ -39,10 +40,10 @@ pub(super) fn masters_in_doubt<'a>(
     })
 }
 
-/// The extra checks of silent nodes that run in parallel with one round of probes.
+/// The extra checks of database nodes that have stopped answering. They run in parallel with one round of probes.
 pub(super) struct Confirmations {
-    /// An extra probe, on a new connection, of each node that is about to count as down. It starts after half the probe
-    /// timeout, so that it overlaps the regular probe and failover comes sooner.
+    /// An extra probe, on a new connection, of each node that one more failed probe would mark as down. It starts after
+    /// half the probe timeout. It thus overlaps the regular probe, so failover comes sooner.
     last_probes: Asked,
     /// Connection attempts to each master that is about to count as down, which test whether its address accepts
     /// connections.
@@ -79,8 +80,8 @@ impl Confirmations {
         Self { last_probes: last_probes.collect(), dials: Mutex::new(dials.collect()) }
     }
 
-    /// The nodes that have missed two probes in this round: the regular probe in `seen` and the overlapping extra
-    /// probe.
+    /// The nodes that have missed both of their probes in this round. One is the regular probe, whose result is in
+    /// `seen`. The other is an extra probe that ran at an overlapping time.
     pub(super) async fn missed_twice(
         &mut self,
         cluster: &Cluster,

@@ -76,7 +76,8 @@ pub(super) struct RoundInputs<'a> {
     /// Whether to compare a node's full topology with the stored one even if the node reports the current topology
     /// version.
     pub(super) compares: bool,
-    /// The nodes whose topology differed from the stored one at the last full comparison.
+    /// One message for each node that reported a different cluster topology than the stored one, when the two were last
+    /// compared in full.
     pub(super) differing: &'a [Message],
 }
 
@@ -131,7 +132,7 @@ pub(super) struct RoundPlan {
     undecided: Vec<NodeId>,
     /// The replicas that were chosen to become their shard's master, but have failed to take over that role.
     failed_successors: Vec<NodeId>,
-    /// Replicas whose full copy may have come from a master that had lost data.
+    /// Replicas that may have made a full copy of their master after that master lost data.
     spoilt_copies: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next probe rounds should come quickly.
@@ -183,8 +184,8 @@ impl RoundPlan {
         }
     }
 
-    /// Drops the planned node commands that are unsafe because the updated cluster could not be stored. Commands that
-    /// stop replication or block writes are always kept: they do not depend on the store.
+    /// Called when the updated cluster could not be stored. Drops the planned node commands that are unsafe without
+    /// that update. Commands that stop replication or block writes are always kept: they do not depend on the store.
     pub(super) fn fall_back(&mut self, stored: &Cluster) {
         let is_same = self.cluster.version == stored.version;
         self.trusted.clear();

@@ -2,8 +2,8 @@
 //! stall.
 //!
 //! **The process ends.** A master can be back within milliseconds, with less data, and its replicas copy it within a
-//! second. The idle connection closes with the process, so the leader can stop the replicas' replication at once. The
-//! master of a replica set is also fenced as it returns, because new writes would hide what it has lost.
+//! second. The idle connection closes with the process, so the leader can stop the replicas' replication at once. In a
+//! replica set, the leader also blocks writes on the returning master. New writes would hide what it has lost.
 //!
 //! **The master is replaced during a stall.** A command that blocks writes (the *early fence*) is sent on the idle
 //! connection. It waits in the master's socket and takes effect when the master resumes.
@@ -58,11 +58,11 @@ struct Context {
     nodes: Nodes,
     cluster_ref: ClusterRef,
     holder: ReplicaHolds,
-    /// Starts the next probe round at once: when a master has exited, and again when its replicas have stopped
-    /// replicating.
+    /// Makes the leader probe the cluster's nodes at once. It is signalled when a master exits, and again when its
+    /// replicas have stopped replicating.
     wake_up: Arc<Notify>,
-    /// The tasks that stop the replicas' replication and fence the master after the master's process exits. They
-    /// outlive the watcher task, which ends when its master is replaced.
+    /// The tasks that react when a master's process exits: they stop replication at its replicas and block its writes.
+    /// They outlive the task that watches the master, which ends when the master is replaced.
     reactions: Arc<Mutex<JoinSet<()>>>,
 }
 
@@ -102,8 +102,8 @@ impl ExitWatchers {
         }
     }
 
-    /// Starts a watcher task for each master that answers and has none. Tells the watchers of masters that were
-    /// replaced while down to send the command that blocks writes.
+    /// Starts a task that watches for the exit of each responsive master, unless it already has one. If a master was
+    /// replaced while it was down, tells its watcher to block writes on it.
     pub(super) async fn watch(
         &mut self,
         cluster: &Cluster,
@@ -117,8 +117,8 @@ impl ExitWatchers {
                     .remove(&node.id)
                     .filter(|it| it.addr == node.addr && !it.task.is_finished());
                 let watcher = match (node.role, seen) {
-                    // Replace the watcher task if the leader has ordered it to block this node's writes. The node has
-                    // become the master again, so that order no longer applies, and replacing the task cancels it.
+                    // The leader may have ordered this node's watcher task to block the node's writes. The node is the
+                    // master again, so that order no longer applies. Cancel it by replacing the task.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
                         .or_else(|| {
@@ -164,8 +164,8 @@ impl Context {
         has_answered: bool,
     ) -> Watcher {
         let order = self.nodes.early_fences.register(&master.id);
-        // Give the watcher only its own shard, so that the watchers of a large cluster do not each keep a copy of all
-        // shards.
+        // Each master has a task that watches for its exit. Give that task only the master's shard, so that a large
+        // cluster is not copied once for each master.
         let shards = Vec::from_iter(cluster.shard_of(&master.id).cloned());
         let own = Cluster { shards, ..cluster.clone() };
         let (context, node, expected, ordered) =
@@ -248,8 +248,8 @@ impl Context {
             };
             let renewed = async {
                 sleep(RENEW).await;
-                // The idle connection is renewed periodically. Keep the old one if the new one cannot be opened, or if
-                // the command that blocks the master's writes was already sent on the old one.
+                // The idle connection to the master is replaced periodically. Keep the old one if the new one cannot be
+                // opened. Also keep it if it has already carried the command that blocks the master's writes.
                 let renewed = connect().await.ok().flatten();
                 if order.initialized() { pending().await } else { renewed }
             };
@@ -310,8 +310,8 @@ async fn react_to_exit(
             let turn = nodes.pace.lock().await;
             sleep(RETURN.0).await;
             drop(turn);
-            // Check whether Portolan still manages the cluster only if the cluster's revision has changed, to avoid
-            // decoding its document each time.
+            // Stop if Portolan no longer manages the cluster. That check decodes the cluster's document, so make it
+            // only when the revision has changed.
             let revision = nodes.store.revision(&cluster_ref).await.ok();
             if std::mem::replace(&mut checked_at, revision) != revision
                 && nodes.store.is_let_go(&cluster_ref).await

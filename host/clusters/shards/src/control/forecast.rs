@@ -325,12 +325,12 @@ impl<'a> Aftermath<'a> {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
-        // Assume that no health check reports the site as down. The leader then applies its usual minimum wait for a
-        // master that does not answer.
+        // Assume that no health check reports the lost site as down. The leader then waits at least its usual time
+        // before it replaces a master that does not answer.
         let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
-        // Add the time to store the decision and send it to the nodes.
+        // Add the time that it takes to store the failover decision and send it to the database nodes.
         u64::try_from((probed.max(unopposed) + WAY).as_millis()).unwrap_or(u64::MAX)
     }
 }

@@ -68,16 +68,16 @@ struct NodeHealth {
     failed_at: Option<Instant>,
     /// Whether the node was a replica at its last answer.
     was_replica: bool,
-    /// Whether the node has refused every connection since this leader last saw it as the master. Its process was then
-    /// not running, so it cannot have accepted writes since.
+    /// Whether the node has refused every connection since this leader last saw it as the master. Refusals mean that
+    /// its process was not running, so it cannot have accepted any writes meanwhile.
     has_only_ended: bool,
     /// The node's last probe result as the master, and its shard's slots at that time.
     as_master: Option<(DataReading, SlotSet)>,
     /// A replica's last probe result before its restart. It supplies the replication id and offset that the server
     /// forgot in the restart, until the replica reconnects or is promoted.
     before_restart: Option<DataReading>,
-    /// Whether the leader filled in the replication id and offset of the node's last probe result from
-    /// `before_restart`, because the restarted server had forgotten them.
+    /// Whether the replication id and offset in the node's last probe result were copied from `before_restart`. The
+    /// leader does that when a restarted server has forgotten them.
     has_restored_position: bool,
     /// The consecutive probes in which the node, as a replica, had no replication link to its master although the
     /// master was healthy.
@@ -93,17 +93,18 @@ struct NodeHealth {
     before: Option<u64>,
     /// When the node's sequence number was last seen to change.
     written_at: Option<Instant>,
-    /// A pair: the slots that the node's shard owned when the node last answered, and whether they were unchanged since
-    /// the answer before.
+    /// The slots that the node's shard owned at the node's last answer. The flag says whether they were the same at the
+    /// answer before.
     slots: (SlotSet, bool),
     /// The last topology version that was sent to the node successfully.
     pushed_version: u64,
-    /// When the node's last resynchronisation began, and the mark by which the engine recognises its completion. The
-    /// mark is `None` if the attempt failed.
+    /// When the node's last full resync began, and the value to pass to `has_resynced` to check whether it has
+    /// finished. That value is `None` if the attempt failed.
     resync: Option<(Instant, Option<u64>)>,
 }
 
-/// Whether a node is the master, or is the old master in a failover that is not complete and may still be reverted.
+/// Whether a node counts as its shard's master. The old master also counts while a failover is incomplete and may still
+/// be reverted.
 pub(super) fn leads(cluster: &Cluster, shard: &Shard, node: &Node) -> bool {
     let may_stay =
         cluster.uses_gossip() && shard.is_switching && shard.replaced.as_ref() == Some(&node.id);
@@ -141,8 +142,8 @@ impl ProbeHistory {
         self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
-    /// Accepts `reading` (a master's process id and sequence number) as the baseline against which later data losses
-    /// are detected. The reading comes from a restarted master whose data was checked, or from a previous leader.
+    /// Stores `reading` (a master's process id and sequence number) as the baseline for detecting later data loss. The
+    /// reading comes from a previous leader, or from a restarted master after its data was checked.
     pub(super) fn trust(&mut self, id: &NodeId, reading: DataReading) {
         if self.reading(id).is_some() {
             // Forget the full copies in progress, so that they are started again. A copy that began before the master's
@@ -237,8 +238,8 @@ impl ProbeHistory {
         self.nodes.get(id)?.as_master.as_ref()
     }
 
-    /// The number of probes in a row in which a connected replica has lacked many of its master's keys, or has had an
-    /// unrelated replication history.
+    /// For how many probes in a row a connected replica has differed from its master. It differs if it lacks many of
+    /// the master's keys, or has an unrelated replication history.
     pub(super) fn unlike_master(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.unlike_master.count)
     }
@@ -279,9 +280,9 @@ impl ProbeHistory {
         self.of(id, |node| node.before)
     }
 
-    /// The sequence number that a replica must reach to count as synced. It is the number that the master `id` reported
-    /// one probe before its latest. `None` if the shard's slots have changed since, because the replica could lack the
-    /// new slots' keys.
+    /// The sequence number that a replica must reach to count as synced: the one from the second-to-last probe of the
+    /// master `id`. `None` if the shard's slots have changed since then, because the replica could lack the keys of the
+    /// new slots.
     pub(super) fn goal(&self, id: &NodeId) -> Option<u64> {
         self.of(id, |node| node.before.filter(|_| node.slots.1))
     }
@@ -302,8 +303,8 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().pushed_version = version;
     }
 
-    /// How long ago the leader told a node to make a full copy, and the value to pass to `has_resynced` to check for
-    /// completion. That value is `None` if the command failed.
+    /// How long ago the leader told a node to do a full resync. Also returns the value that `has_resynced` needs to
+    /// check for completion. That value is `None` if the command failed.
     pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
         self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }

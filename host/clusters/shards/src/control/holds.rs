@@ -1,5 +1,5 @@
-//! Restricts the replication and writes of nodes as the leader has decided, and remembers the restrictions that a probe
-//! does not show.
+//! Carries out the leader's decisions to block replication or writes on database nodes. Also remembers the blocks that
+//! probing a node does not reveal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -100,7 +100,8 @@ impl ReplicaHolds {
     }
 
     pub(super) async fn fence(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
-        // Record the fence before sending it: a fence whose answer is lost must also be lifted later.
+        // Note the node as fenced (blocked from accepting writes) before sending the command. Even if the answer is
+        // lost, the block must be lifted later.
         self.holds.lock().fenced.insert(node.id.clone(), cluster.version);
         self.nodes.door(cluster).fence(node).await
     }
@@ -127,9 +128,9 @@ impl ReplicaHolds {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
-    /// Lets a replica replicate from its master again, given that the master was healthy at `probed_at`. Does nothing
-    /// if the replica was told to stop replicating after that time, because that means that the master has exited since
-    /// the probe.
+    /// Lets a replica replicate from its master again, after a probe found the master healthy at `probed_at`. Does
+    /// nothing if the replica's replication was stopped after that time. In that case the master has exited since the
+    /// probe.
     pub(super) async fn release(
         &self,
         desired: &DesiredTopology,

@@ -15,9 +15,9 @@ use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
-/// The request with which a stopping member asks another member whether it will keep running. The last member to stop
-/// must lift the blocks that Portolan has put on the database nodes' replication. If several members stop at once, each
-/// may lift them, which is harmless.
+/// The topic of a question that a stopping member asks the others: will you keep running? The last member to stop must
+/// lift Portolan's blocks on the database nodes' replication. If several members stop at once, each may lift them,
+/// which is harmless.
 const STAYS: &str = "shards/stays";
 /// How long the cleanup of the database servers may delay this member's shutdown.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -32,8 +32,9 @@ pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
 
 pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
-    // Only the last member to shut down lifts Portolan's restrictions from the database nodes. Skip this below feature
-    // level 4, because members of older releases cannot be asked whether they will keep running.
+    // Portolan restricts database nodes, for example by blocking their writes. Only the last member to shut down lifts
+    // those restrictions. Skip this if the group's feature level is below 4: members of older releases cannot be asked
+    // whether they will keep running.
     if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
         return;
     }

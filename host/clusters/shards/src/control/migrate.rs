@@ -60,12 +60,11 @@ pub(super) struct Migrator<'a> {
     store: &'a ClusterStore,
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
-    /// The migration attempt whose target shard has not yet reported whether the slots arrived, and since when the
-    /// leader has been waiting.
+    /// A migration attempt, and the time since which the leader has waited for its target shard to report whether the
+    /// slots arrived.
     unanswered: Mutex<Option<(AttemptId, Instant)>>,
-    /// Portolan may stop a node from saving its topology to disk during a slot migration. This is a cluster revision at
-    /// which no node was in that state, so there is no need to look for such nodes again while the revision stays the
-    /// same.
+    /// A cluster revision at which every node was saving its topology to disk. Portolan may turn that saving off during
+    /// a slot migration. While the revision stays the same, no node needs it turned back on.
     restored_at: Mutex<Option<Revision>>,
 }
 
@@ -122,8 +121,8 @@ impl<'a> Migrator<'a> {
         let Some(cluster) = self.store.here(cluster_ref).await? else {
             return Ok(false);
         };
-        // Run no migration in a watched cluster. A cluster restored from a backup may be watched and still list the
-        // open migrations of its old group.
+        // Run no migration in a cluster that Portolan only watches. Such a cluster can still list open migrations if it
+        // was restored from another group's backup.
         if cluster.document.is_watched {
             *self.restored_at.lock() = revision;
             return Ok(false);
@@ -142,9 +141,9 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
-        // Raise the topology version if a migration attempt ends with an unknown outcome. A Kvrocks source that has
-        // sent the slots treats them as gone, and may delete their keys, until a newer topology confirms that it still
-        // owns the slots.
+        // Raise the topology version if a slot migration attempt ends with an unknown outcome. The Kvrocks source node
+        // may already have sent the slots. It then treats them as gone, and may delete their keys. A newer topology
+        // tells it that it still owns them.
         let is_abandoned = !is_known
             && !cluster.document.uses_gossip()
             && matches!(

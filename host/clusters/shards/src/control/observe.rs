@@ -1,5 +1,6 @@
-//! Gathers the evidence on which the leader decides in each probe round. Beyond the probes, nodes and voters are asked
-//! only about shards that are in doubt, and about all such shards concurrently.
+//! Gathers the facts from which the leader decides what to do with a cluster after probing its nodes. If a shard's
+//! state is in doubt, the leader also questions the database nodes and the Raft voters. It does so for all such shards
+//! concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,15 +30,15 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// The time limit for comparing the keys of a restarted master with its replicas'. The master's clients may be waiting
 /// meanwhile.
 const KEY_COMPARISON: Duration = Duration::from_secs(2);
-/// How long a replica may take to report its sequence number just before it takes over.
+/// The timeout for asking a replica for its replication sequence number, just before it is promoted to master.
 const LAST_LOOK: Duration = Duration::from_millis(200);
-/// The `(interval, count)` of extra probes of a silent master's Kvrocks replicas. Failover waits until the replicas
-/// have lost contact with the master, and these probes notice that moment sooner.
+/// The `(interval, count)` of extra probes of Kvrocks replicas while their master does not answer. A failover waits
+/// until the replicas have lost contact with the master too. The extra probes notice that sooner.
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 pub(crate) const COMPARE: Duration = Duration::from_secs(3);
-/// If a restarted master has lost writes, its replication log is compared with a replica's starting this many writes
-/// before the end of the shorter of the two logs.
+/// A restarted master that has lost writes has its replication log compared with a replica's. The comparison starts
+/// this many writes before the end of the shorter log.
 const OVERLAP: u64 = 1_000;
 
 /// What one probe round has found out about a cluster.
@@ -45,7 +46,7 @@ const OVERLAP: u64 = 1_000;
 pub(super) struct RoundProbes {
     /// The probes, in the order of [`Cluster::nodes`].
     pub(super) seen: Vec<ProbeResult>,
-    /// What is known about each shard beyond its probe results, by shard index.
+    /// What the leader knows about each shard besides its nodes' answers to probes, by shard index.
     pub(super) evidence: Vec<Evidence>,
     /// The migrations that are under way.
     pub(super) moving: Vec<Job>,
@@ -56,7 +57,8 @@ pub(super) struct RoundProbes {
     pub(super) is_settled: bool,
 }
 
-/// What is known about a shard beyond its probes.
+/// What the leader knows about a shard besides its nodes' answers to probes, such as whether the master's port is still
+/// open.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
     /// Whether the shard's master or slots changed while it was probed, so that the probes may be outdated.
@@ -85,11 +87,11 @@ pub(super) struct Evidence {
     pub(super) blockers: BTreeMap<NodeId, Message>,
     /// Counts of the commands that a restarted master has executed since its start.
     pub(super) since_start: Option<SinceStart>,
-    /// The comparison of each replica's keys with those of the restarted master. It is made only if the master has
-    /// accepted writes since its restart, because its sequence number then no longer shows whether it has lost data.
+    /// How each replica's keys compare with those of the restarted master. Keys are compared only if the master has
+    /// accepted writes since its restart. Its sequence number then no longer shows whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
-    /// Whether a restarted master's keys must still be compared with those of a replica that is expected to answer
-    /// again soon.
+    /// Whether the leader must still check a restarted master for lost data, by comparing its keys with a replica's.
+    /// That replica is expected to answer again soon.
     pub(super) is_comparison_due: bool,
     /// The voters' verdicts on a master that the leader finds down.
     pub(super) votes: Option<DownVotes>,
@@ -246,8 +248,8 @@ impl Observer<'_> {
         !matches!(timeout(self.options.probe_timeout(), asked).await, Ok(Ok(None)))
     }
 
-    /// Whether the master's site is lost: all nodes there are silent, and either they span several hosts or the site's
-    /// health checks report it down.
+    /// Whether the master's whole site is lost. Every node at the site must have missed its latest probe. Also, those
+    /// nodes must span several hosts, or the site's health checks must report it down.
     async fn is_site_lost(self, master: &Node) -> bool {
         let Some(site) = master.site() else {
             return false;
@@ -275,8 +277,8 @@ impl Observer<'_> {
         self.nodes.engine(self.cluster).is_silent(&master.addr).await
     }
 
-    /// For each replica that answers, why it could not be promoted. Checked only if the master may have failed, and
-    /// only in replica sets, where promotion needs a new connection that the replica might refuse.
+    /// Why each responding replica could not be promoted. This is checked only if the master may have failed, and only
+    /// in replica sets (no cluster mode). There, a promotion needs a new connection, which the replica might refuse.
     async fn blockers(
         self,
         shard: ProbedShard<'_>,
@@ -305,8 +307,8 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// Probes the shard's replicas again, because more writes may have reached them while the probe round waited for
-    /// the master's answer and for the members' votes on it.
+    /// Probes the shard's replicas again, because they may have received more writes since their first probe. In that
+    /// time, the leader waited for the master's answer and for the members' votes on its reachability.
     async fn last_look(self, shard: ProbedShard<'_>) -> Vec<(NodeId, Probe)> {
         let mut asked = vec![];
         for (node, _) in shard.answering() {
@@ -318,8 +320,8 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Probes the replicas of a master that is down. Failover must wait while a replica has recently heard from the
-    /// master, so this polls for up to a second if that wait is about to end.
+    /// Probes the replicas of a master that is down. A failover must wait while any replica has recently heard from
+    /// that master. If this wait is about to end, keeps probing for up to a second.
     async fn settled_look(
         self,
         shard: ProbedShard<'_>,
@@ -357,9 +359,9 @@ impl Observer<'_> {
             (Some(known), _) if known > probe.sequence => {
                 Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
             }
-            // For a connected replica, compare its log with the master's at the position that the master had reached
-            // before its restart. Later entries were copied from the restarted master, so they would match anyway. If
-            // that position is unknown, skip connected replicas.
+            // Compare a connected replica's log with the master's at the master's last position before its restart. The
+            // replica copied later entries from the restarted master, so those would always match. Skip connected
+            // replicas if that position is unknown.
             (known, true) => known,
             (_, false) => Some(u64::MAX),
         };
@@ -406,8 +408,8 @@ impl Observer<'_> {
     }
 }
 
-/// Whether a Kvrocks replica will count as having lost contact with its master within the next second. Failover waits
-/// for that moment, which the regular probes would notice late.
+/// Whether a Kvrocks replica is within one second of counting as cut off from its master. Failover cannot start before
+/// that moment, and the regular probes would notice it late.
 fn is_about_to_lose(replica: &Probe, is_silent: bool) -> bool {
     let is_last_second = replica.last_contact_s == Some(heard_for_s(replica, is_silent));
     replica.lineage.is_none() && replica.is_linked && is_last_second

@@ -29,8 +29,9 @@ pub(super) async fn unanswered(
     let mut asked = vec![];
     for witness in witnesses {
         asked.push(async move {
-            // The queried node timestamps its pings with its own clock, which cannot be compared with this member's. So
-            // read that node's list of peers twice: a ping that appears in both lists is still unanswered.
+            // Ask this node which peers have not answered its pings. Its ping timestamps use its own clock, so they
+            // cannot be compared with ours. Read its list of peers twice instead: a ping in both lists is still
+            // unanswered.
             let before = nodes.peers(cluster, witness).await;
             let pinged = before.into_iter().filter_map(|it| Some((it.id, it.pinged_ms?)));
             let pinged = BTreeSet::from_iter(pinged);

@@ -27,11 +27,12 @@ const EVERY: Duration = Duration::from_secs(10);
 /// without client writes. The interval is long so that idle Redis or Valkey clusters cause few Raft writes.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
 
-/// How many identifiers of its data are kept for each shard. An identifier is a replication id, or the digest of a
-/// Kvrocks log entry.
+/// How many data identifiers are kept for each shard, so that Portolan can recognise the shard's data later. An
+/// identifier is a replication id, or the digest of a Kvrocks log entry.
 const HISTORIES: usize = 16;
-/// How often the digest of a Kvrocks master's latest log entry is recorded, if there are new writes. The digest lets
-/// Portolan recognise the shard's data later. By default the log keeps an entry for three hours.
+/// How often Portolan saves a hash of the latest entry in a Kvrocks master's write log, if there are new writes.
+/// Finding that entry on a server later shows that the server holds this shard's data. By default, Kvrocks keeps a log
+/// entry for three hours.
 const MARK_EVERY: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,8 +80,8 @@ impl Readings {
         self.histories.get(&shard).map_or(&[], Vec::as_slice)
     }
 
-    /// The reason to wait if a master was restarted and its data is not checked yet. [`unchecked`] loads the readings
-    /// and calls this.
+    /// Returns a reason to wait if `master` has restarted and its data is not checked yet. It compares the process id
+    /// in `probe` with the stored one. The function [`unchecked`] loads the stored ids and calls this.
     pub(super) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
         let is_another = self.processes.get(&master.id)? != probe.process.as_ref()?;
         is_another.then(|| {
@@ -92,8 +93,8 @@ impl Readings {
         })
     }
 
-    /// Whether this record describes the same master processes and the same data histories as `earlier`, and has the
-    /// same sample of keys. Sequence numbers are not compared.
+    /// Whether these readings of a cluster's masters show the same server processes, replication histories and sample
+    /// of keys as `earlier`. Sequence numbers are not compared.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
@@ -102,8 +103,8 @@ impl Readings {
             && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
-    /// Whether this record of the masters' sequence numbers should replace the stored `earlier` one, which is `age`
-    /// old.
+    /// Whether it is time to store these readings of the masters' sequence numbers. They would replace `earlier`, whose
+    /// age is `age`.
     fn are_due(&self, earlier: &Self, age: Duration) -> bool {
         let interval = match self.is_idle_since(earlier, age) {
             true => EVERY_IF_IDLE,
@@ -134,8 +135,8 @@ pub(crate) async fn stored_readings(
     Readings::load(store, cluster_ref).await.by_master()
 }
 
-/// If a master was restarted and the leader has not yet checked it for lost data, returns a message that explains why
-/// the caller must wait.
+/// Returns a message that tells the caller to wait, if the master has restarted and the leader has not yet checked it
+/// for lost data.
 pub(crate) async fn unchecked(
     store: &ClusterStore,
     cluster_ref: &ClusterRef,
@@ -153,9 +154,8 @@ pub(super) struct StoredReadings {
     /// For each shard id, the values by which a server with the shard's data can be recognised: replication ids, or
     /// digests of Kvrocks log entries. Includes values not yet written to the Raft store.
     histories: BTreeMap<u64, Vec<String>>,
-    /// Limits how often each shard's Kvrocks master is asked for a digest of its log. The tuple holds the earliest time
-    /// of the next request, the id of the server process that was last asked, and the sequence number of the last
-    /// digest.
+    /// Limits how often each shard's Kvrocks master is asked for a digest of its log. The tuple is (earliest time of
+    /// the next request, server process that was last asked, sequence number of the last digest).
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }

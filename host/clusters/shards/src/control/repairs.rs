@@ -46,8 +46,7 @@ pub(super) struct RepairTasks {
     repairer: Repairer,
     busy: HashSet<NodeId>,
     tasks: JoinSet<(NodeId, u64, RepairResult)>,
-    /// A topology version and the nodes that it was sent to. Those nodes are reported in one event as soon as no repair
-    /// is running.
+    /// A topology version and the nodes that received it. One event reports all these nodes once no repair is running.
     pushed: (u64, Vec<Message>),
     /// The last topology version whose delivery to the nodes was reported in an event.
     reported: u64,
@@ -67,8 +66,8 @@ impl RepairTasks {
         }
     }
 
-    /// Records the results of finished repairs. Returns the nodes that have the `current` topology version but
-    /// different content.
+    /// Records the results of the finished commands that repair nodes. Returns a message for each node whose topology
+    /// has the version `current`, but differs from Portolan's.
     pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<Message> {
         let mut differing = vec![];
         self.interruptions.retain(|(_, version), _| *version == current);
@@ -275,8 +274,9 @@ fn describe(cluster_state: ClusterState) -> Message {
     }
 }
 
-/// Whether a node's topology has the same version as the stored one but different content, ignoring the order of nodes.
-/// If the versions differ, the node has received another topology meanwhile, which the next probe will show.
+/// Whether a node's topology and the stored one have the same version but different content. The order of nodes is
+/// ignored. A different version returns false: the node has just received another topology, and the next probe will
+/// show it.
 fn differs(theirs: &Topology, ours: &Topology) -> bool {
     fn sorted(topology: &Topology) -> Vec<&TopologyNode> {
         let mut members = Vec::from_iter(&topology.members);

@@ -142,8 +142,9 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    /// Waits until the next round is `due` or a master has exited. Also returns early if a request has changed the
-    /// cluster's `options` or one of its masters, because the leader must start watching a new master for an exit.
+    /// Waits until the next probe round is `due` or a master's process has exited. Also returns early if a request has
+    /// changed the cluster's `options` or one of its masters. The leader must then start watching the new master for an
+    /// exit.
     async fn wait(&mut self, due: Instant, options: &ShardsOptions) {
         loop {
             let until = due.min(Instant::now() + LOOK_AT_STORE);
@@ -302,12 +303,13 @@ impl<'a> Rounds<'a> {
         }
         self.holder.recall(&probed.document, &observation.seen).await;
         self.keep_answers(&probed, observation.seen, compares).await;
-        // A write conflict in the store is no error: the next probe round decides on what the other writer has stored.
+        // Losing a race with another write to the store is not an error. The next probe round decides again, from the
+        // newly stored state.
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
-    /// Caches a round's probe results, which are used to answer Sentinel clients and to predict the effect of a site's
-    /// loss. Also reads the nodes' failover settings again if the cluster has changed or the caller sets `compares`.
+    /// Caches the results of a probe round. They are used to answer Sentinel clients and to predict the effect of a
+    /// site's loss. Also rereads the nodes' failover settings if the cluster has changed or `compares` is true.
     async fn keep_answers(
         &mut self,
         probed: &Stored<Cluster>,
@@ -349,8 +351,8 @@ impl<'a> Rounds<'a> {
         committed
     }
 
-    /// Probes the nodes and gathers the evidence. Returns the evidence with the cluster as it is stored after probing,
-    /// or `None` if the cluster's nodes or mode have changed meanwhile.
+    /// Probes the cluster's nodes, then reads the stored cluster again. Returns that cluster with the probe results.
+    /// Returns `None` if its nodes or mode changed during the probes.
     async fn observe(
         &mut self,
         probed: &Stored<Cluster>,

@@ -12,8 +12,8 @@ use crate::nodes::Nodes;
 
 /// How often the sample of keys that identifies a replica set's data is renewed.
 const EVERY: Duration = Duration::from_secs(60);
-/// Portolan stores a sample of a master's keys to recognise its data later. This is the initial delay before it
-/// resamples after the key count has doubled or halved. The delay doubles each time, to limit writes to the store.
+/// The initial delay before a master's keys are sampled again, once their number has doubled or halved. Portolan stores
+/// the sample to recognise the master's data later. The delay doubles each time, to limit writes to the store.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// When the master's keys were last sampled, and how many keys it had then.
@@ -25,7 +25,8 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// The next renewal of the key sample after `last`, if one is due.
+    /// Decides whether a new sample of the master's keys is due, and returns its record if so. `last` is the record of
+    /// the previous sampling.
     fn due(last: Option<&Self>, keys: u64, process: &Option<String>) -> Option<Self> {
         let (wait, pause) = match last {
             None => (Duration::ZERO, FIRST_PAUSE),

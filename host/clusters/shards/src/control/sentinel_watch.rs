@@ -11,12 +11,12 @@ use crate::model::Cluster;
 use crate::nodes::{Nodes, SentinelSurvey, subscribed_sentinels};
 use crate::probed::ProbeResult;
 
-/// The Sentinels' quorum counts as lost only after this long, because a Sentinel closes the connections of all
-/// Sentinels when it changes a node's role.
+/// How long too few Redis Sentinels must be connected before their quorum counts as lost. Short gaps are normal: a
+/// Sentinel that changes a node's role closes the connections of all Sentinels.
 const RECONNECT: Duration = Duration::from_secs(3);
 
-/// How often a replica set's Sentinels are queried while there are too few of them to reach their failover quorum. They
-/// are still queried because an operator may lower that quorum.
+/// How often a replica set's Redis Sentinels are queried when too few remain to reach their failover quorum. They still
+/// matter, because an operator may lower that quorum.
 const LEFTOVER_EVERY: Duration = Duration::from_secs(60);
 
 /// What is known of the Sentinels of a replica set.
@@ -36,8 +36,8 @@ type DatedSurvey = (SentinelSurvey, u64);
 pub(super) struct SentinelWatch {
     running: Option<AbortOnDropHandle<DatedSurvey>>,
     last: Option<DatedSurvey>,
-    /// How many Sentinels were heard on their Pub/Sub channel in the check before the latest. Two checks are needed to
-    /// conclude that Sentinels are gone, because a failover can interrupt one.
+    /// How many Redis Sentinels were heard on their Pub/Sub channel in the second-to-last check. A failover can
+    /// interrupt one check, so it takes two to conclude that Sentinels are gone.
     heard_before: Option<u32>,
     too_few_since: Option<Instant>,
     surveyed_at: Option<Instant>,

@@ -19,7 +19,8 @@ use crate::shards::Shards;
 
 /// Time for the round trip to a voter in another city, in addition to the probe itself.
 pub(super) const WAY: Duration = Duration::from_millis(1_000);
-/// Votes that are older than this are requested again, because the node may be back.
+/// How long the voters' answers on whether they reach a database node stay valid. Older answers are requested again,
+/// because the node may be back.
 const FRESH: Duration = Duration::from_millis(100);
 
 /// The requests of one probe round that ask the other voters whether they reach a node.
@@ -27,14 +28,14 @@ pub(super) struct VoteRequests {
     group: Arc<dyn Group>,
     cluster_ref: ClusterRef,
     patience: Duration,
-    /// For each master that is about to count as down, a request already under way that asks the Raft voters whether
-    /// they reach it. Each returns their votes and the time at which it finished.
+    /// The running requests that ask the Raft voters whether they can reach a master. One is started for each master
+    /// that is about to count as down. Each returns the votes and the time at which it finished.
     early: parking_lot::Mutex<BTreeMap<NodeId, AbortOnDropHandle<(DownVotes, Instant)>>>,
 }
 
 impl VoteRequests {
-    /// Asks the Raft voters to probe each master that is about to count as down. Their probes then time out in parallel
-    /// with the leader's, which speeds up failover.
+    /// Asks the voting Raft members to probe each database master that the leader is about to declare down. Their
+    /// probes then time out in parallel with the leader's, which speeds up failover.
     pub(super) fn open(
         group: &Arc<dyn Group>,
         cluster_ref: &ClusterRef,

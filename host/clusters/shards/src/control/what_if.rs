@@ -21,13 +21,14 @@ struct Failure {
     master: NodeId,
     /// The start of the first probe that the master failed.
     since: Instant,
-    /// The replica that Portolan would have promoted, and how long after the first failed probe.
+    /// In a watch-only cluster, the replica that Portolan would have promoted. The duration is the time from the
+    /// master's first failed probe to that promotion.
     successor: Option<(NodeAddr, Duration)>,
 }
 
 impl WhatIf {
-    /// Compares what happened to the masters in a probe round, which lasted from `began` until `now`, with what
-    /// Portolan would have done if it managed the cluster. Returns the texts of the resulting events.
+    /// For a watch-only cluster, compares what happened to its masters with what Portolan would have done as its
+    /// manager. Covers one round of probes, from `began` until `now`. Returns the texts of the resulting events.
     pub(super) fn compare(
         &mut self,
         cluster: &Cluster,
@@ -71,8 +72,8 @@ impl WhatIf {
 }
 
 impl Failure {
-    /// Describes how a master's failure in a watch-only cluster has ended, given the shard's current `master`. `None`
-    /// if there was no failover and Portolan would not have made one either.
+    /// Describes how a master's failure ended in a cluster that Portolan only watches. `master` is the shard's current
+    /// master. `None` if there was no failover and Portolan would not have made one either.
     fn outcome(&self, shard: ProbedShard<'_>, master: &Node, now: Instant) -> Option<Message> {
         let (addr, index) = (&master.addr, shard.index);
         let (after, ours) = (seconds(now - self.since), self.decision(master));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Cluster;
 use crate::error::ShardsError;
 
-/// A controller other than Portolan.
+/// Something other than Portolan that also controls the database cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rival {
     /// Redis Sentinels watch the replica set, and have the quorum to fail it over themselves.

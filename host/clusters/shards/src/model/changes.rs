@@ -328,8 +328,9 @@ impl Cluster {
         });
     }
 
-    /// Records that a former master's data may differ from the shard's after the sequence number `shared`, whatever its
-    /// current sequence number is. If some members are too old to store that, the node is marked for a resync instead.
+    /// Records that a former master's data may differ from the shard's after the sequence number `shared`. This holds
+    /// whatever the node's current sequence number is. If some members run a release too old to store that, marks the
+    /// node for a resync instead.
     pub fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
         self.change_node(id, |node| match is_upgraded {
             true => node.shared_up_to = Some(shared),
@@ -337,15 +338,17 @@ impl Cluster {
         });
     }
 
-    /// Fences the master of a shard, so that the replica `to` can take over without a loss.
+    /// Records that a shard's master must stop accepting writes, so that the replica `to` can take over without losing
+    /// data.
     pub fn begin_handover(&mut self, index: usize, to: &NodeId, timeout_ms: u64, reason: Message) {
         self.version = self.next_version();
         self.shards[index].handover =
             Some(Handover { to: to.clone(), version: self.version, timeout_ms, reason });
     }
 
-    /// Sets `min_replicas` to the operator's value, capped at the number of replicas that follow the master. With this
-    /// cap, a failed replica does not block the master's writes, as long as the leader can still reach the master.
+    /// Sets `min_replicas`, the number of replicas that a master needs to accept writes. It is the operator's value,
+    /// capped at the number of replicas that follow the master. So a failed replica does not block writes, as long as
+    /// the Raft leader can reach the master.
     pub fn fit_min_replicas(&mut self, index: usize) {
         let following = match self.mode {
             // Do not cap `min_replicas` here in a sharded cluster. Shards have different numbers of replicas, so each

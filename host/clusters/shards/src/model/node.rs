@@ -40,17 +40,17 @@ pub struct Node {
     /// The node's topology version, if it is higher than the cluster's. Such a topology came from outside Portolan.
     #[serde(default)]
     pub version_ahead: Option<u64>,
-    /// The sequence number up to which this former master has the same data history as its shard. It is set in two
-    /// cases: the node was replaced because it restarted with less data, or it was replaced in a Redis or Valkey
-    /// cluster while it may still have been alive.
+    /// The sequence number up to which this former master has the same data history as its shard. Set if the node was
+    /// replaced because it restarted with less data. In a Redis or Valkey cluster, also set if it may still have been
+    /// alive when it was replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
-    /// The sequence number from which the node's log must still be compared with its master's, because the master was
-    /// restarted while this node did not answer. Stored from feature level 3.
+    /// Set if the master restarted while this node did not answer. Their replication logs must then still be compared,
+    /// starting at this sequence number. Stored only once all members support feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compare_from: Option<u64>,
-    /// Whether Portolan has told the node not to save its topology to disk during a migration, and must undo that. This
-    /// keeps a restarted source from serving slots that it has sent away.
+    /// Whether Portolan has told the node not to save its topology to disk, and must still turn saving back on. Saving
+    /// is off during a migration, so that a restarted source node does not serve slots that it has sent away.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_volatile: bool,
     /// The node's site and failover priority.
@@ -71,8 +71,8 @@ pub struct Node {
     /// What the evacuation of the node's site has changed, so that the site's return can undo it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<EvacuationMark>,
-    /// The id of the server process that ran when an operator added or imported this node. That process counts as the
-    /// genuine node. Stored from feature level 4.
+    /// The id of the server process that was running when an operator added or imported this node. Portolan trusts that
+    /// process to be the real node, not another server at its address. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted: Option<String>,
     /// The original values of the server settings that Portolan has overwritten, by name. Each is encrypted like the

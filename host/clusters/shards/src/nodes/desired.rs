@@ -51,9 +51,9 @@ impl DesiredTopology {
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
-    /// The running Kvrocks migration whose source is this master, if any. A source master that was restarted or
-    /// replaced does not know whether the slots have already moved. So no topology may be sent to it until the target
-    /// master reports whether the slots have arrived.
+    /// The running Kvrocks slot migration whose source is this master, if any. A source that was restarted or replaced
+    /// does not know whether the slots have already moved. So it must get no topology until the target master reports
+    /// whether the slots have arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {

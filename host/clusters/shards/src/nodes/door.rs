@@ -80,8 +80,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Probes a node, checks its identity, and returns the probe and connection details that are valid only for that
-    /// server process. Like the command that follows, this probe may take longer than the regular probe timeout.
+    /// Probes a node and checks its identity. Returns the probe result, and connection details that work only for that
+    /// server process. This probe may exceed the regular probe timeout, as may the command that the caller sends next.
     async fn identify(self, node: &Node) -> Result<(NodeAccess, Probe), NodeError> {
         let (engine, access) = self.nodes.reach(self.cluster, node)?;
         let probe = self.nodes.identified(self.cluster, node, engine.probe(&access).await).await?;
@@ -129,8 +129,8 @@ impl<'a> Door<'a> {
         self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
     }
 
-    /// Fails if pointing the node at its master would destroy its data for nothing, because it cannot load the master's
-    /// snapshot format. A replica drops its own data before it tries to load a snapshot.
+    /// Fails if the node cannot load its master's snapshot format. Making it follow that master would destroy its data
+    /// for nothing. A replica drops its own data before it tries to load a snapshot.
     async fn check_benefit_of_following(
         self,
         node: &Node,
@@ -153,10 +153,10 @@ impl<'a> Door<'a> {
     }
 }
 
-/// Commands that change topologies and roles.
+/// The commands that change a node's cluster topology or its role (master or replica).
 impl Door<'_> {
-    /// Sends a topology to a node. `force` skips two safety checks: that no other controller is in charge, and that the
-    /// node can load its master's snapshot format.
+    /// Sends a topology to a node. `force` skips two safety checks. One ensures that no other controller manages the
+    /// node. The other ensures that the node can load its master's snapshot format.
     pub(crate) async fn push(
         self,
         node: &Node,
@@ -165,9 +165,9 @@ impl Door<'_> {
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
         if !force {
-            // While Redis Sentinels control the roles in this replica set, send a topology only if it leaves the node's
-            // role unchanged. It then merely refreshes the node id that Portolan stores on the server. A new node is
-            // exempt, because the Sentinels do not know it.
+            // While Redis Sentinels control the roles in this replica set, send only a topology that keeps the node's
+            // role. Such a topology merely refreshes the node id that Portolan stores on the server. This rule does not
+            // apply to a new node, because the Sentinels do not know it.
             let is_settled =
                 self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
             if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
@@ -250,9 +250,9 @@ impl Door<'_> {
         self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
-    /// Blocks writes on a master whose process id is no longer `former`. To be faster than clients, it uses the same
-    /// connection to verify the server's identity, by the node id that Portolan stored there. A server without that id
-    /// is first identified by a full probe.
+    /// Blocks writes on a master that has restarted, meaning that its process id is no longer `former`. This must
+    /// happen before clients write to it. So the same connection also verifies the server's identity, by the node id
+    /// that Portolan stored there. A server without that id is first identified by a full probe.
     pub(crate) async fn fence_restarted(
         self,
         node: &Node,
@@ -282,8 +282,8 @@ impl Door<'_> {
             .await
     }
 
-    /// Fences a replaced master that does not answer. No identity check is needed, because the command goes over a
-    /// connection that was opened to the master's process earlier.
+    /// Blocks writes on a replaced master that does not answer. The server's identity needs no check, because the
+    /// command uses a connection that was opened to the master's process earlier.
     pub(crate) async fn fence_early(
         self,
         node: &Node,
@@ -349,8 +349,8 @@ impl Door<'_> {
         self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
-    /// Restores the MIGRATING and IMPORTING states of a Redis or Valkey migration's half-moved slots. Returns how many
-    /// already moved keys were written again at the source.
+    /// Marks the half-moved slots of a Redis or Valkey migration as `MIGRATING` and `IMPORTING` again. Returns how many
+    /// keys had already moved, but were then written again at the source node.
     pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
         match self.cluster.uses_gossip() {
             true => {

@@ -8,7 +8,8 @@ use super::Nodes;
 use crate::model::{Cluster, Node, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// Returns the probe unchanged, or an error if the server has the id or the identity tag of another node.
+/// Checks that the probed server is really `node`. Returns an error if it has another node's id, or if Portolan has
+/// marked it as another node. Otherwise returns the probe.
 pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> ProbeResult {
     let mut probe = seen?;
     if !cluster.mode.is_sharded() {
@@ -102,8 +103,8 @@ impl Nodes {
         })
     }
 
-    /// Whether the replicas have lost `master`: at least one is disconnected from it, and lists it in `CLUSTER NODES`
-    /// as failing or without an address.
+    /// Whether at least one replica has lost contact with `master`. That replica's replication link must be down. Its
+    /// `CLUSTER NODES` must also list `master` as failing or without an address.
     async fn is_lost(&self, cluster: &Cluster, shard: ProbedShard<'_>, master: &Node) -> bool {
         for (replica, probe) in shard.answering() {
             if probe.cluster_state == ClusterState::Gossip && !probe.is_linked {
@@ -118,9 +119,9 @@ impl Nodes {
     }
 }
 
-/// Fills in the node id and topology version in a node's probe result, for a replica set that Portolan only watches and
-/// whose servers therefore cannot store those values. The server is accepted as the node if its data directory matches.
-/// That weak check suffices, because Portolan only reads from the server, so a mistake does no harm.
+/// Fills in the node id and topology version in a probe result. This is for replica sets that Portolan only watches,
+/// where it cannot store these values on the servers. The server is identified by its data directory instead. That
+/// check is weak, but a mistake does no harm because Portolan only reads from the server.
 async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
     if check_identity(&node.id, &probe).is_err() {
         probe.cluster_state = ClusterState::Outside;
@@ -144,8 +145,8 @@ async fn name_master(cluster: &Cluster, probe: &mut Probe) {
     }
 }
 
-/// Why the master of a replica set counts as gone, if the server at its address rejects Portolan and no replica is
-/// linked to it. A changed password alone would leave the replicas' links intact.
+/// Returns a reason to treat a replica set's master as gone. Two things must hold: the server at its address rejects
+/// Portolan, and no replica is linked to it. A changed password alone would leave the replicas' links intact.
 fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
     let error = shard.master()?.1.as_ref().err()?;
     let mut links = shard.answering().map(|(_, probe)| probe.is_linked).peekable();

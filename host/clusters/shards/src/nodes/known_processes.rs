@@ -14,14 +14,14 @@ use crate::control::DataReading;
 const UNUSED: Duration = Duration::from_secs(24 * 3_600);
 
 struct KnownProcess {
-    /// The last probe result of a server that was identified as the node.
+    /// The node's last probe result. Only answers from a server that is confirmed to be this node count.
     reading: Option<DataReading>,
     /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
     /// The id of a process at the node's address that was found to be a foreign server, because its data does not match
     /// the shard's.
     refuted: Option<String>,
-    /// When the node was last probed while it was announced to clients as the master.
+    /// The time of the last probe at which this node was the master that clients were sent to.
     announced_at: Option<Instant>,
     used_at: Instant,
 }

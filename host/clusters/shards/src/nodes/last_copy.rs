@@ -1,5 +1,5 @@
-//! Decides whether it is safe to let a replica whose replication Portolan has blocked copy its master again. It is
-//! unsafe if the replica has the last copy of some data. Only fresh probes and the store are used.
+//! Decides whether Portolan can safely unblock a replica's replication. It is unsafe if the replica has the last copy
+//! of some data, which copying its master would overwrite. The decision uses only fresh probes and the store.
 
 use portolan_engine::{LogComparison, NodeError, Probe};
 use tokio::time::timeout;
@@ -13,7 +13,8 @@ use crate::probed::ProbedShard;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Danger {
     None,
-    /// Whether data would be overwritten depends on a node that does not answer.
+    /// Copying the master might overwrite the last copy of some data on the replica. This is uncertain because one of
+    /// the nodes does not answer.
     Possible,
     /// The replica's data would probably be overwritten: both the replica and its master answer, and nothing shows that
     /// the master has the replica's data.
@@ -30,7 +31,8 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// Rates the risk that a replica loses data that only it has if it connects to its master.
+    /// Rates the risk of letting a replica connect to its master. The replica may hold the only copy of some data, and
+    /// could lose it.
     pub(super) async fn danger_to(self, node: &Node, replica: &Probe) -> Danger {
         if replica.is_linked || is_empty(replica) {
             return Danger::None;
@@ -55,8 +57,8 @@ impl Copies<'_> {
         }
     }
 
-    /// Rates the risk of letting the master send full copies again: a full copy overwrites a replica, which may hold
-    /// the last copy of some data. Replicas whose replication is stopped are not at risk.
+    /// Rates how risky it is to let the master send full copies of its data again. A full copy overwrites a replica,
+    /// and that replica may hold the last copy of some data. A replica is not at risk while its replication is stopped.
     pub(super) async fn danger_from(self, master: &Probe) -> Danger {
         let has_lost = match &self.shard.shard.loss {
             Some(loss) if loss.is_keeper_given_up() => false,
@@ -86,12 +88,12 @@ impl Copies<'_> {
         let (engine, access) = nodes.reach(cluster, master)?;
         let known = self.readings.of(&master.id);
         match now.lineage.as_ref().zip(replica.lineage.as_ref()) {
-            // If the master still runs under the process id that is stored for it, it lacks none of the replica's data:
-            // the leader stores a process id only after it has checked that process's data.
+            // The master still runs under its stored process id, so it lacks none of the replica's data. The leader
+            // stores a process id only after it has checked that process's data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
-            // If no earlier replication position of the master is stored, assume that the master lacks the replica's
-            // data, unless the master's replication history reaches the replica's offset.
+            // The master's earlier replication position is not stored. Assume that it lacks the replica's data, unless
+            // its replication history reaches the replica's offset.
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }

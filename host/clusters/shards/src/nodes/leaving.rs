@@ -20,7 +20,8 @@ impl Nodes {
         let rest = &self.desired(cluster_ref, cluster).await;
         let gone = nodes.into_iter().map(|node| async move {
             match self.detach(node, rest).await {
-                // If another server has the address, the node is gone and that server is left alone.
+                // If a different server now answers at the node's address, the node no longer exists. Leave that server
+                // alone.
                 Ok(()) | Err(ShardsError::Node { error: NodeError::Stranger(_), .. }) => None,
                 Err(error) => Some(Unreached::new(node, error)),
             }
@@ -43,8 +44,8 @@ impl Nodes {
         gone.await.map_err(ShardsError::node(&node.addr))
     }
 
-    /// Fails until the successor of a removed Kvrocks master has stopped replicating from it. Until then, any change to
-    /// the removed node's data would be copied to the successor.
+    /// Fails while the successor of a removed Kvrocks master still replicates from that master. During that time, any
+    /// change to the removed node's data would be copied to the successor.
     async fn await_takeover_from(&self, node: &Node, cluster: &Cluster) -> Result<(), ShardsError> {
         let shard = cluster.shards.iter().find(|it| it.replaced.as_ref() == Some(&node.id));
         if let Some(successor) =
@@ -60,8 +61,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lets the node save its topology to disk again, and be elected as master again. Each is done only if the store
-    /// records that Portolan had disabled it.
+    /// Lifts two restrictions that Portolan can put on a node: not saving its topology to disk, and not being elected
+    /// master. Each is lifted only if the store records it.
     pub(super) async fn lift_stored_restraints(
         &self,
         cluster: &Cluster,

@@ -22,8 +22,9 @@ struct Remaining {
 }
 
 impl Nodes {
-    /// Concludes pending failovers, so that no shard is left between two masters. An unfinished handover is aborted,
-    /// and a chosen successor takes over. This needs a quorum, because another member may have completed the handover.
+    /// Ends all pending failovers, so that no shard is left between two masters. An unfinished handover is aborted. A
+    /// replica that was already chosen as the new master takes over. This needs a Raft quorum, because another member
+    /// may have completed the handover.
     pub(crate) async fn conclude_failovers(
         &self,
         cluster_ref: &ClusterRef,
@@ -47,8 +48,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Unblocks replication on the nodes wherever that endangers no data. Called when the last Portolan member shuts
-    /// down, because nobody would unblock it afterwards.
+    /// Portolan blocks replication on some database nodes to protect their data. This lifts the block wherever that is
+    /// safe. It runs when the last Portolan member shuts down, because nobody would lift the block afterwards.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
         // Leave replication blocked if a node has a newer topology than this member knows. A newer topology shows that
@@ -57,8 +58,8 @@ impl Nodes {
         let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
-            // Redis and Valkey cluster nodes report no topology version. So use the roles that the nodes report to
-            // detect a failover that this member does not know of, and leave such a shard alone.
+            // Skip a shard that has had a failover unknown to this member. Redis and Valkey cluster nodes report no
+            // topology version, so detect such a failover from the roles that they report.
             let leads = |(_, seen): (&Node, &ProbeResult)| {
                 seen.as_ref().is_ok_and(|it| {
                     it.cluster_state == ClusterState::Gossip && it.role == Role::Master
@@ -121,9 +122,9 @@ impl Nodes {
         remains
     }
 
-    /// Tells the operator how to undo Portolan's settings on a node of a cluster that was restored from a backup.
-    /// Portolan does not undo them itself, because the Raft group that made the backup may still be running and
-    /// managing the node.
+    /// Tells the operator how to undo Portolan's settings on a node. Used for clusters that were restored from a
+    /// backup. The Raft group that made the backup may still be managing the node, so Portolan does not undo the
+    /// settings itself.
     async fn left_to_old_group(
         &self,
         shard: ProbedShard<'_>,
@@ -149,7 +150,7 @@ impl Nodes {
         remains
     }
 
-    /// Releases one node, and returns messages about what could not be undone.
+    /// Undoes Portolan's changes to a node that it stops managing. Returns messages about what could not be undone.
     async fn release(
         &self,
         desired: &DesiredTopology,
@@ -260,8 +261,8 @@ impl Nodes {
     }
 
     /// Lifts the blocks that keep a node from replicating and from sending its full data set to replicas. Lifting a
-    /// block can overwrite data that only a replica has, so a block stays if the `Danger` level of lifting it is
-    /// `least` or higher.
+    /// block can overwrite data that only a replica has. This risk is rated as a `Danger`, and the block stays if the
+    /// rating is `least` or higher.
     async fn lift_below(
         &self,
         least: Danger,
@@ -274,8 +275,8 @@ impl Nodes {
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
-        // Skip a node that was replaced as master but still acts as one. The block that keeps it from replicating has
-        // no effect while it is a master, and the command that lifts the block would also let it accept writes again.
+        // Do not unblock replication on a replaced master that still acts as a master. The block has no effect on a
+        // master. Lifting it would also let the node accept writes again.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
                 node.role == Role::Slave && copies.danger_to(node, probe).await >= least;
@@ -293,8 +294,8 @@ impl Nodes {
         Ok(remaining)
     }
 
-    /// Returns the warning `text`, plus a message that lists the node's original settings for the operator to restore
-    /// by hand. Portolan is about to delete its record of them.
+    /// Returns the warning `text`, plus a message that lists the node's settings from before Portolan changed them. The
+    /// operator must restore them by hand, because Portolan is about to delete its record of them.
     fn with_originals(&self, node: &Node, text: Message) -> Vec<Message> {
         let mut values = self.originals(node, &[]).unwrap_or_default();
         if node.is_kept_from_elections {

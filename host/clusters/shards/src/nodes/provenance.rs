@@ -1,5 +1,5 @@
-//! Decides whether a server with neither a node id nor Portolan's identity tag is a node that has forgotten them, or
-//! somebody else's database.
+//! Identifies a server that has neither a node id nor the identity tag that Portolan stores on its nodes. It is either
+//! a node that has forgotten both, or somebody else's database.
 //!
 //! A node forgets its id and tag if its configuration is generated at each start. Its address and its data directory
 //! prove nothing, because containers reuse both. The server is the node if one of these conditions holds:
@@ -32,8 +32,8 @@ const OWN_ENTRIES: u64 = 8;
 /// By how many percent a server's data size may differ from the node's last known size, for the server to be accepted
 /// as that node.
 const TOLERANCE_PERCENT: u64 = 10;
-/// A server whose keys match those of a known node is identified as that node only if its key count is at most twice
-/// the node's last seen count, plus this many.
+/// The margin in a size check for recognising a server by its keys. The server may have at most twice the known node's
+/// last key count, plus this many. Otherwise matching keys do not identify it as that node.
 const FEW_KEYS: u64 = 100;
 /// Up to this many equal keys do not prove that two servers hold the same database. Separate databases of one
 /// application often share a few keys, such as settings.
@@ -42,9 +42,9 @@ const EQUAL_BY_CHANCE: u64 = 16;
 const COMPARED_WHOLE: u64 = 10_000;
 /// A server counts as just started while its uptime is at most this many seconds.
 const JUST_STARTED_S: u64 = 2;
-/// For this long after a failover, clients may still write to the former master's address. During that time, a server
-/// that has just started at this address may have keys from those clients, so having keys does not prove that it is an
-/// unrelated server.
+/// How long after a failover clients may still write to the former master's address. A server that has just started
+/// there may get keys from those clients. So during this time, having keys does not prove that it is an unrelated
+/// server.
 const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
 /// Formats the identifier of a Kvrocks log entry, by which the shard's data can be recognised later.
@@ -81,7 +81,8 @@ impl Nodes {
     }
 }
 
-/// The error for a server with data of unknown origin. It is left alone until an operator accepts it as the node.
+/// The error for a server at a node's address whose data has an unknown origin. Portolan leaves the server alone until
+/// an operator accepts it as that node.
 pub(crate) fn unproven() -> NodeError {
     NodeError::Stranger(message!(
         "cluster-server-with-unknown-data",
@@ -140,15 +141,15 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard once replicated from the process that this unidentified server is still running. If so, having
-    /// the shard's data does not prove that the server is the shard's own node after a restart, because a restart would
+    /// Whether the shard once replicated from this unidentified server, with no restart of the server since. The server
+    /// would then have the shard's data, but that does not prove that it is the shard's restarted node. A restart would
     /// have given that node a new replication id.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
 
-    /// Whether the server being identified shares a replication history with the shard: `matches` accepts one of the
-    /// shard's stored replication ids, or one that the shard's master last reported.
+    /// Whether the unidentified server shares a replication history with the shard. True if `matches` accepts any of
+    /// the shard's replication ids. These are the stored ones in `histories`, and those that the master last reported.
     fn has_history(self, histories: &[String], matches: impl Fn(&str) -> bool) -> bool {
         let master =
             self.shard.master().and_then(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
@@ -167,8 +168,8 @@ impl<'a> Candidate<'a> {
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
     }
 
-    /// Whether the replica `witness` has made a full copy from an unknown source. That source may be the server being
-    /// identified, so equal data on the two would prove nothing.
+    /// Whether the replica `witness` has made a full copy from an unknown source. Portolan identifies a server by
+    /// comparing its data with this replica's. If the replica copied that same server, equal data would prove nothing.
     fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
         witness.role == Role::Slave
             && self.nodes.known_processes.has_changed_history(&witness.id, now)
@@ -177,8 +178,8 @@ impl<'a> Candidate<'a> {
             })
     }
 
-    /// Whether the server being identified is a master with the replication id `history`. A node with that id got its
-    /// data from this server, so equal data on the two proves nothing.
+    /// Whether this unidentified server is a master with the replication id `history`. If so, a known node with that id
+    /// copied its data from this server. Equal data on the two then does not prove the server's identity.
     fn is_copied_by(self, history: &str) -> bool {
         self.probe.role == Role::Master
             && self.probe.lineage.as_ref().is_some_and(|it| it.id == history)
@@ -204,7 +205,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Whether the server started moments ago with no data. Clients may write to a master before any probe sees it
-    /// empty, so this checks instead that its number of keys does not exceed the number of writes since its start.
+    /// empty. So the test is that it has no more keys than writes since its start.
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = self;
         if !nodes.known_processes.was_announced_within(&node.id, CLIENTS_LINGER) {
@@ -223,8 +224,8 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// Whether this unidentified server takes part in another deployment's replication: it follows a master outside the
-    /// shard, or it has replicas and none of them belongs to the shard.
+    /// Whether this unidentified server replicates with servers outside the shard. That is so if it follows an outside
+    /// master. It is also so if it has replicas, and none of them belongs to the shard.
     async fn replicates_with_others(self) -> bool {
         for replica in &self.probe.replicas {
             if node_at(self.shard.nodes.iter(), replica).await.is_some() {
@@ -234,8 +235,8 @@ impl<'a> Candidate<'a> {
         self.probe.is_linked || !self.probe.replicas.is_empty()
     }
 
-    /// Whether the server being identified has the shard's data. `None` if there is no evidence either way. A negative
-    /// result is remembered for that server process.
+    /// Whether the server that now answers at the node's address has the shard's data. `None` if there is no evidence
+    /// either way. A negative result is remembered for that server process.
     async fn compare_data(
         self,
         histories: &[String],
@@ -253,9 +254,9 @@ impl<'a> Candidate<'a> {
         {
             return Ok(Some(true));
         }
-        // The server's data does not match the shard's. Remember it as a foreign server only if it should be the
-        // master, or if another node's data contradicts it. A mismatch with the stored log digests alone is normal for
-        // a former master.
+        // The server's data does not match the shard's. Remember it as an unrelated server in only two cases: it should
+        // be the master, or another node's data contradicts its data. A mismatch with just the stored digests of the
+        // replication log is normal for a former master.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
@@ -264,14 +265,15 @@ impl<'a> Candidate<'a> {
         Ok(verdict)
     }
 
-    /// Whether the server being identified has at most about twice `keys` keys. If it has far more, a match on those
-    /// few keys may be chance and does not show that it is the same database.
+    /// Whether this unidentified server has at most about twice `keys` keys, the count that the known master had. On a
+    /// much larger server, a few sampled keys may match by chance. Such a match does not prove that it is the same
+    /// database.
     fn may_have_grown_from(self, keys: u64) -> bool {
         self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
     }
 
-    /// The stored sample of the master's keys, and the number of keys that the master had. `None` if the server being
-    /// identified has too many keys for the sample to identify it.
+    /// Returns the stored sample of the master's keys, and how many keys the master had. The sample is used to
+    /// recognise an unidentified server. `None` if that server has too many keys for this to work.
     fn sample(self, stored: &Readings) -> Option<(KeySample, u64)> {
         let had = stored.of(&self.shard.master()?.id)?.lineage?.keys;
         let sealed = stored.sealed_sample.as_ref().filter(|_| self.may_have_grown_from(had))?;
@@ -291,8 +293,9 @@ impl<'a> Candidate<'a> {
             found => found?,
         };
         let (sampled, keys) = (equal + different + absent, lineage.keys);
-        // A master restored from an older snapshot has only part of the keys that Portolan sampled earlier. With 40 %
-        // of its former keys, it should have 40 % of the sample. Accept it if it has over half of that share.
+        // Portolan has sampled some of this master's keys earlier. A master restored from an older snapshot has only
+        // part of them. For example, with 40 % of its former keys it should have 40 % of the sample. Accept it if it
+        // has more than half of the expected share.
         let is_older = self.node.role == Role::Master
             && different == 0
             && equal > 1
@@ -341,9 +344,9 @@ impl<'a> Candidate<'a> {
                 if self.node.role == Role::Master
                     && let Some(lineage) = &theirs.lineage =>
             {
-                // Accept the unidentified server as the shard's master if it has all keys of the node that it is
-                // compared with, even if it has gained more. If it fails this test but that node was lagging far
-                // behind, the comparison proves nothing, so leave the result undecided.
+                // The unidentified server is compared with a known node of the shard. Accept it as the shard's master
+                // if it has all of that node's keys, even if it has more. A mismatch proves nothing if that node was
+                // lagging far behind, so the result then stays undecided.
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
@@ -354,9 +357,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the unidentified server is the shard's former master, to which clients wrote a few more keys after the
-    /// failover. The server must have nearly all keys that the former master was last known to have, and its count of
-    /// recent writes must account for any other keys. Only small databases are checked.
+    /// Whether an unidentified server is the shard's former master, judging by its keys. It must have nearly all keys
+    /// that the former master was last known to have. Clients may have written a few more after the failover, so its
+    /// count of recent writes must explain any other keys. Only small databases are checked.
     async fn has_kept_its_keys(
         self,
         witness: &Node,

@@ -115,8 +115,8 @@ impl Nodes {
         push
     }
 
-    /// Sends the topology to a node, and retries for a while if the node is a new replica that is loading its first
-    /// copy. That is no failure: it happens when the leader reaches the replica before the request that adds it.
+    /// Sends the topology to a node. Retries for a while if the node is a new replica that is still loading its first
+    /// copy of the data. That is normal: the leader may configure the replica before the request that adds it does.
     async fn push_after_first_copy(
         &self,
         cluster_ref: &ClusterRef,
@@ -201,9 +201,9 @@ impl Nodes {
         Ok(pushed)
     }
 
-    /// Blocks the writes of a replaced master in Redis or Valkey cluster mode, which would otherwise accept writes
-    /// until it learns of the failover. If it has accepted none, records in the store that nothing was lost. That must
-    /// be done now, because it cannot be determined once the node has done a full resync.
+    /// Blocks the writes of a replaced master in Redis or Valkey cluster mode. It would otherwise accept writes until
+    /// it learns of the failover. If it has accepted none, this records in the store that nothing was lost. That must
+    /// be done now, because a full resync of the node destroys the evidence.
     async fn depose(&self, cluster_ref: &ClusterRef, cluster: &Cluster, node: &Node) {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
@@ -247,8 +247,8 @@ impl Nodes {
         );
         let index = cluster.find_node(successor.id.as_str())?.0;
         let reverted = self.store.update(cluster_ref, |stored| {
-            // Revert only if the topology version is unchanged: in the meantime, a later version may have chosen the
-            // same replica as the new master again.
+            // Undo the failover only if the topology version is unchanged. Otherwise a later failover may have chosen
+            // the same replica as the new master again.
             let is_current = stored.version == cluster.version;
             let old = is_current.then(|| stored.revert_failover(index, &successor.id)).flatten();
             let event = |old: Node| {
@@ -288,8 +288,8 @@ impl Nodes {
         }
     }
 
-    /// Stores that a newly chosen master has taken over, or fails if the failover was reverted meanwhile. Both outcomes
-    /// are writes to the stored cluster, so only the first succeeds.
+    /// Records in the store that a newly chosen master has taken over. Fails if the failover was reverted meanwhile.
+    /// Confirming and reverting both write the stored cluster, so only the first of them succeeds.
     pub(crate) async fn confirm_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -308,8 +308,8 @@ impl Nodes {
         confirmed.await.map(drop)
     }
 
-    /// Sends a topology to a node. If the node has writes that its master lacks, that is stored first: detecting them
-    /// relies on the node's old topology version, which the new one overwrites.
+    /// Sends a topology to a node. If the node has writes that its master lacks, that fact is stored first. Detecting
+    /// such writes needs the node's old topology version, which the new topology overwrites.
     async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
@@ -349,8 +349,8 @@ impl Nodes {
             self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
             return Ok(Pushed::Changed);
         }
-        // Block the former master's writes until it gets the new topology. Skip that if its own topology version is
-        // newer than Portolan's: it may then refuse the new topology, and must keep serving.
+        // Block the former master's writes until it gets the new cluster topology. Skip this if the node's topology
+        // version is newer than Portolan's. Such a node may refuse the new topology, and must keep serving.
         if node.version_ahead.is_none() {
             // A failure to block the former master's writes is ignored: the writes that it accepts meanwhile are
             // counted afterwards.
@@ -378,8 +378,8 @@ impl Nodes {
             )
             .await?;
         }
-        // Report any unreplicated writes of this former master that the first count missed. Its log may only now have
-        // been compared with the new master's.
+        // This former master may have more unreplicated writes than were reported before. Its log may not have been
+        // compared with the new master's until now. Record an event if the count has grown.
         let index = desired.cluster.find_node(node.id.as_str())?.0;
         if let Some(event) =
             recounted_strays(index, &node.addr, last.writes, strayed.writes + taken)
@@ -479,15 +479,15 @@ impl Nodes {
             let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
                 return Ok(vec![]);
             };
-            // Skip the report if the node's unreplicated writes are already recorded. An API request and the leader may
-            // both detect them at the same time.
+            // Do not report the node's unreplicated writes again if they are already recorded. An API request and the
+            // leader may both detect them at the same time.
             if now.strayed_at == strayed.sequence && (drops_them || now.needs_resync) {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // Writes that only this node has are normally reported as lost. Skip that if the node never had the shard's
-            // data. Also skip it for a former Kvrocks master after a planned failover: it acknowledged no such write,
-            // and its extra log entries come from an interrupted slot import.
+            // Writes that only this node has are normally reported as lost. There are two exceptions. The first is a
+            // node that never had the shard's data. The second is a former Kvrocks master after a planned failover. Its
+            // extra log entries come from an interrupted slot import, and are not acknowledged writes.
             let is_import =
                 kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
             if node.synced_at > 0 && !is_import {
@@ -510,8 +510,8 @@ impl Nodes {
         noted.await.map(drop)
     }
 
-    /// Whether a node, on becoming a replica, automatically discards the writes that its master lacks. Both servers
-    /// must check replication ids when they connect. False if either does not answer.
+    /// Whether a node that becomes a replica automatically discards the writes that its master lacks. It does if both
+    /// it and the master check replication ids when they connect. False if either does not answer.
     async fn drops_writes(&self, cluster: &Cluster, node: &Node) -> bool {
         let compares = async |node: &Node| match self.reach(cluster, node) {
             Ok((engine, access)) => engine.compares_histories(&access).await == Ok(true),

@@ -85,7 +85,8 @@ impl Rehearsals {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Blocker {
     pub(crate) node: NodeId,
-    /// The problem and its remedy, as the end of a sentence about the node.
+    /// The problem that would block a failover, and its remedy. The text is worded to complete a sentence about the
+    /// node.
     pub(crate) text: Message,
     /// Whether the problem is only that the node did not answer, which may be momentary.
     pub(crate) is_silence: bool,
@@ -131,8 +132,8 @@ impl Nodes {
         Some(message!("{addr} {text}", addr = node.addr, text = blocker.text))
     }
 
-    /// Makes a failover dry run on all nodes that have a peer in their shard and are not known to be gone, and keeps
-    /// the result.
+    /// Makes a failover dry run on the cluster's nodes, and keeps the result. It skips nodes that are alone in their
+    /// shard or are known to be gone.
     pub(crate) async fn rehearse(
         &self,
         cluster_ref: &ClusterRef,

@@ -12,8 +12,8 @@ use crate::model::Cluster;
 use crate::probed::ProbeResult;
 use crate::sealed::SENTINEL_CONTEXT;
 
-/// The Sentinel quorum to assume if no Sentinel reports its own: a majority of the usual three. A single forgotten
-/// Sentinel thus does not count as being in charge.
+/// How many Redis Sentinels must agree to a failover, if none reports its own quorum. This is a majority of the usual
+/// three. So one leftover Sentinel does not count as controlling the replica set.
 const USUAL_VOTES: u32 = 2;
 /// The most Sentinels that a survey asks, of those that announce themselves.
 const ASKED: usize = 5;

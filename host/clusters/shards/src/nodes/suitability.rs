@@ -20,8 +20,8 @@ pub(crate) struct Suitability {
 }
 
 impl Nodes {
-    /// Compares a migration's source and target masters, and changes nothing. Anything that one of them does not report
-    /// counts as equal.
+    /// Checks whether a migration's target master can take the source's data, by comparing the two servers. Changes
+    /// nothing. A property that either server does not report counts as equal.
     pub(crate) async fn suitability(
         &self,
         cluster: &Cluster,

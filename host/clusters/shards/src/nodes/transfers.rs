@@ -8,11 +8,11 @@ use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 
-/// How a Kvrocks master is involved in a finished migration whose new slot owner is not stored yet. A planned failover
-/// at that moment would lose the slots' keys.
+/// A slot migration has finished, but the slots' new owner is not stored yet. This says whether a Kvrocks master has
+/// sent or received those slots. A planned failover at that moment would lose their keys.
 pub(crate) enum UnsettledSlots {
-    /// The master has migrated these slots to another shard. A failover would block the master's writes by giving it a
-    /// new topology, and Kvrocks would then delete the migrated keys, on the replicas too.
+    /// The master has migrated these slots to another shard. A failover now is unsafe, because it sends the master a
+    /// new topology to block its writes. Kvrocks would then delete the migrated keys, on the replicas too.
     Sent(SlotRange),
     /// The master has received these slots, and the master that sent them has since been replaced. The only record of
     /// their arrival is in this master's memory.

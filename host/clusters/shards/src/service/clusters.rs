@@ -187,8 +187,8 @@ impl Provisioner {
         namespace: &str,
         name: &str,
     ) -> Result<Option<PushReport>, ShardsError> {
-        // Read before waiting for the namespace lock, so that without a quorum requests fail in parallel and not one
-        // after the other.
+        // Read the cluster before waiting for the namespace lock. Without a Raft quorum, this read fails. Concurrent
+        // requests then fail together, instead of each waiting for its turn at the lock.
         let (cluster_ref, known) = self.store.find(namespace, name).await?;
         self.nodes.conclude_failovers(&cluster_ref, &known.document).await?;
         let deleted = self.namespaces.change_namespace(|| async {

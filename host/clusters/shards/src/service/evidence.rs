@@ -1,5 +1,5 @@
-//! This member's recent failover dry runs and disk checks, which the forecast of a site's loss or evacuation uses as
-//! evidence.
+//! This member's recent failover dry runs and disk checks. Their results help to predict what a site's loss or
+//! evacuation would do.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -232,8 +232,8 @@ impl Failovers {
         Ok((replica.id.clone(), pushed))
     }
 
-    /// In a replica set, excludes the replicas that could not take over from the choice of a new master, by replacing
-    /// their probe results with errors. Returns the reason for one of them.
+    /// Keeps replicas that could not take over from being chosen as a replica set's new master. It does so by replacing
+    /// their probe results in `seen` with errors. Returns why one of them was excluded.
     async fn pass_over_blocked(
         &self,
         cluster: &Cluster,
@@ -301,8 +301,8 @@ impl Failover<'_> {
         until_settled(|| async move {
             let now = store.cluster(self.cluster_ref).await?;
             let mut after = now.document.clone();
-            // Repeat the failover's checks, because a migration may have started since the first time. A migration that
-            // starts later changes the stored cluster, which makes this commit fail.
+            // Repeat the failover's checks, because a slot migration may have started since they first ran. If one
+            // starts after this point, it changes the stored cluster, and so this commit fails.
             let (_, queue) = store.queue(self.cluster_ref).await?;
             for failover in others.iter().chain([&self]) {
                 if !roles(&after, failover.index).eq(roles(self.cluster, failover.index)) {
@@ -357,8 +357,8 @@ impl Failover<'_> {
             && self.cluster.uses_gossip()
             && let Ok((engine, access)) = nodes.reach(self.cluster, self.master)
         {
-            // Fence the master before counting its writes, so that the count is final. If the failover is not stored,
-            // the fence is lifted when the master next gets its topology.
+            // Block the master's writes before counting them, so that the count is final. If storing the failover
+            // fails, the block is lifted when Portolan next sends the master its topology.
             let _ = nodes.door(self.cluster).fence(self.master).await;
             let since_start = nodes.in_time(self.cluster, engine.since_start(&access)).await;
             taken =
@@ -404,8 +404,9 @@ impl Failover<'_> {
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
 
-    /// Returns `pushed` if the replica has become the master. Otherwise it reverts the failover and returns an error.
-    /// In a sharded Kvrocks cluster nothing is checked, because a node takes over as soon as it gets its topology.
+    /// Checks that the chosen replica has become the master, and then returns the report `pushed` unchanged. Otherwise
+    /// reverts the failover and returns an error. A sharded Kvrocks cluster needs no check, because a node takes over
+    /// as soon as it gets its topology.
     pub(super) async fn has_taken_over(
         self,
         pushed: PushReport,

@@ -27,8 +27,8 @@ impl Failover<'_> {
             ClusterMode::Sharded => {
                 door.pause(master, request.pause_timeout()).await.map(|()| true)
             }
-            // In a replica set, send no pause command here: the write block that is applied later does the pausing.
-            // That block must outlast this request, in case the command that demotes the master gets lost.
+            // In a replica set, send no pause command here. A later step blocks the master's writes instead. That block
+            // must outlast this request, in case the command that demotes the master gets lost.
             ClusterMode::ReplicaSet => {
                 can_fence = self.prepare_fence().await?;
                 Ok(false)
@@ -71,8 +71,9 @@ impl Failover<'_> {
         Ok(pushed.and(nodes.push_to(cluster_ref, &after, false, is_other).await))
     }
 
-    /// Removes Portolan's id tag from the master of a replica set that was deleted during the handover. This request
-    /// may have tagged the master again after the deletion had removed the tag.
+    /// Cleans up if the replica set was deleted during this handover. Portolan marks the servers that it manages with
+    /// an id tag, and the deletion removes that tag. The handover may have put the tag back on the master, so this
+    /// removes it again.
     async fn unmark_if_deleted(self) {
         let (Self { cluster, master, .. }, nodes) = (self, &self.failovers.nodes);
         if !cluster.mode.is_sharded()
@@ -84,8 +85,8 @@ impl Failover<'_> {
         }
     }
 
-    /// Whether the master of a replica set can be blocked from accepting writes. Also waits until the replica is
-    /// connected to that master, so that clients' writes are not blocked for a replica that cannot catch up.
+    /// Whether the writes of a replica set's master can be blocked for a failover. If so, also waits until the replica
+    /// to be promoted is connected to the master. Otherwise writes might be blocked for a replica that cannot catch up.
     async fn prepare_fence(self) -> Result<bool, ShardsError> {
         let failed = || ShardsError::node(&self.master.addr);
         let (engine, access) =
@@ -143,8 +144,8 @@ impl Failover<'_> {
         );
     }
 
-    /// Promotes the replica if it has caught up according to `waited`, and otherwise aborts the planned failover.
-    /// `fenced` is the cluster as it was stored when the master's writes were blocked.
+    /// Ends a planned failover. Promotes the replica if it has caught up, and otherwise aborts. `waited` is the result
+    /// of waiting for the replica. `fenced` is the stored cluster from when the master's writes were blocked.
     pub(super) fn end_handover(
         self,
         cluster: &mut Cluster,

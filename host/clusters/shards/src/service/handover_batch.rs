@@ -1,7 +1,7 @@
 //! Moves the master role to a replica in many shards of one cluster, without losing writes.
 //!
-//! Each handover takes the steps of a manual failover, but a batch shares its commits. Separate failovers would race
-//! for the cluster's document while their masters are stopped.
+//! Each handover follows the steps of a manual failover, but all shards of a batch share their Raft commits. Separate
+//! failovers would compete to update the cluster's stored document while their masters accept no writes.
 
 use std::time::Duration;
 
@@ -157,9 +157,9 @@ async fn check_ready(
     }
 }
 
-/// Fails until the master and the replica agree on config epochs. A promoted Redis or Valkey replica takes the epoch
-/// after the highest that it knows. The old master wins the slots back if it has a higher epoch, or raises its own to
-/// resolve a collision with another master.
+/// Fails until the master and the replica agree on Redis Cluster's config epochs, which decide who owns a slot. A
+/// promoted Redis or Valkey replica takes the highest epoch that it knows, plus one. The old master would win the slots
+/// back with a higher epoch. It can also get one by resolving an epoch collision with another master.
 async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     let Failover { failovers, cluster, master, replica, .. } = failover;
     if !cluster.uses_gossip() {
@@ -217,8 +217,8 @@ async fn switch_roles(
     Ok(())
 }
 
-/// Runs a batch of planned failovers by blocking the masters' writes and then sending topologies with the new roles.
-/// Once the store records that these failovers have begun, any leader can complete or abort them.
+/// Runs a batch of planned failovers. It first blocks writes on the masters, and then sends the nodes a topology with
+/// the new roles. The start of the batch is stored, so that any leader can complete or abort it from then on.
 async fn fence_and_switch(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -278,8 +278,8 @@ async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Ins
     let Failover { failovers, cluster_ref, master, replica, .. } = failover;
     let nodes = &failovers.nodes;
     if after.engine == EngineKind::Redis {
-        // On Redis and Valkey the old master's writes are paused, so its clients wait until it has got the new topology
-        // too.
+        // On Redis and Valkey, send the new topology to the old master too. Its writes are paused, so its clients wait
+        // until it gets that topology.
         let is_either = |it: &Node| it.id == replica.id || it.id == master.id;
         nodes.push_to(cluster_ref, after, false, is_either).await;
         return Instant::now();

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use futures_util::future::join_all;
 use portolan_engine::{NodeAddr, Peer, Topology};
 
-/// Replaces node addresses in a topology by host names, taken from the nodes' announcements or from `given`. A name
-/// goes to the single node that it resolves to. If `given` has no host name, nothing changes.
+/// Replaces node addresses in a topology with host names. The names come from `given` and from what the nodes announce.
+/// A name is used only if it resolves to exactly one node. Nothing changes if `given` has no host name.
 pub(super) async fn keep_names(topology: &mut Topology, peers: &[Peer], given: &[NodeAddr]) {
     let is_name =
         |addr: &&NodeAddr| addr.host().parse::<IpAddr>().is_err() && addr.host() != "localhost";

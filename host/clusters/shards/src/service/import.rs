@@ -1,4 +1,4 @@
-//! Imports a running cluster as its nodes know it.
+//! Imports a running database cluster, with the topology that its nodes report.
 
 use futures_util::future::join_all;
 use portolan_engine::{
@@ -35,9 +35,9 @@ pub struct ImportRequest {
 }
 
 impl Provisioner {
-    /// Imports a running cluster with the topology of the first given node that is in one, or else imports the given
-    /// nodes' replica set. No node changes its role. Returns which nodes can be reached at the addresses that they
-    /// announce. After an error, nothing is stored.
+    /// Imports a running cluster. The topology comes from the first given node that belongs to a cluster. If none does,
+    /// the nodes are imported as a replica set. No node changes its role. Returns which nodes are reachable at the
+    /// addresses that they announce. After an error, nothing is stored.
     pub async fn import_cluster(
         &self,
         namespace: &str,
@@ -53,10 +53,11 @@ impl Provisioner {
             ClusterMode::Sharded => (found, None),
             ClusterMode::ReplicaSet if cluster.is_watched => (found, None),
             ClusterMode::ReplicaSet => {
-                // Sending the topology also tags each node with its id.
+                // Sending the topology also stores each node's id on its server, to recognise that server later.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
                 let seen = self.nodes.probe_all(&cluster).await;
-                // Assume that several Sentinels have a quorum, as they usually do. The leader finds out in a moment.
+                // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
+                // The leader checks this shortly afterwards.
                 let are_several =
                     self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
                 (push, sentinels_warning(are_several, &seen))
@@ -85,7 +86,7 @@ impl Provisioner {
     }
 
     /// Reads the running cluster that an import request names, and changes nothing. Also returns a report with the
-    /// warnings found so far and, for a sharded cluster, the nodes that can be reached.
+    /// warnings found so far. For a sharded cluster, the report lists the reachable nodes too.
     async fn find(
         &self,
         cluster_ref: &ClusterRef,
@@ -128,9 +129,9 @@ impl Provisioner {
         Ok((cluster, report))
     }
 
-    /// What another Portolan group needs to import a cluster: the sorted addresses of its nodes, and the first node's
-    /// credentials in plain text. A password that this group's key cannot decrypt is left out, so that applying a
-    /// configuration can still replace it.
+    /// Returns what another Portolan group needs to import this cluster: the sorted node addresses, and the first
+    /// node's credentials in plain text. If the password cannot be decrypted, it is left out and is no error. So
+    /// applying a configuration can still replace it.
     pub async fn seeds(&self, namespace: &str, name: &str) -> Result<NewNodes, ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         let mut nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));
@@ -282,8 +283,8 @@ fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, Shards
     )))
 }
 
-/// Returns the probe's error if it makes the node unusable at its announced address: the node does not answer, or the
-/// password or TLS fails.
+/// Returns the probe's error if it shows that the node cannot be used at the address that it announces. That means no
+/// answer, a password error or a TLS error.
 fn absence(seen: &ProbeResult) -> Option<&NodeError> {
     let error = seen.as_ref().err()?;
     (error.is_absence() || matches!(error, NodeError::Password(_) | NodeError::Tls(_)))

@@ -19,8 +19,9 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Failovers {
-    /// Drains a node: keeps it out of failovers, alarms and the DNS record for readers. A master first hands over
-    /// without a loss. `node` is an id or an address.
+    /// Drains a node for maintenance. It then takes no part in failovers, raises no alarms, and leaves the DNS record
+    /// for read-only clients. A master first hands its role to a replica without losing data. `node` is an id or an
+    /// address.
     ///
     /// # Errors
     /// The errors of [`Self::fail_over`], unless `force` is set: a master that cannot hand over is then drained and
@@ -99,9 +100,9 @@ impl Failovers {
         if !force {
             let deadline = Instant::now() + timeout;
             self.wait_until_ready(&cluster_ref, &node.id, deadline).await?;
-            // Make sure that the leader has probed the node before it returns to service: mark it as lagging, and wait
-            // for the leader to clear that mark. The node may have restarted unnoticed, and must not be promoted until
-            // the leader knows.
+            // The node may have restarted unnoticed, and must not be promoted until the leader knows. So the leader
+            // must probe it before it returns to service. To ensure that, mark the node as lagging and wait for the
+            // leader to clear the mark.
             let doubted = self.store.update(&cluster_ref, |cluster| {
                 cluster.change_node(&node.id, |node| node.outage = Some(Outage::Behind));
                 Ok(vec![])
@@ -130,8 +131,9 @@ impl Failovers {
         Ok(())
     }
 
-    /// Tells the nodes of a drain or a resume before the request returns: the node leaves or joins the cluster's own
-    /// elections, and its master gets its new `min-replicas-to-write`. The leader retries if this fails.
+    /// Updates the servers after a node was drained or resumed, before the request returns. The node leaves or joins
+    /// the cluster's own elections, and its master gets a new `min-replicas-to-write`. The leader retries if this
+    /// fails.
     async fn announce(&self, cluster_ref: &ClusterRef, cluster: &Cluster, id: &NodeId) {
         let has_fence = cluster.min_replicas.is_some();
         self.nodes
@@ -160,9 +162,9 @@ impl Failovers {
         }
     }
 
-    /// Fails unless a drained node is ready to serve again. `goal` is the sequence number that the replica must reach:
-    /// its master's, at the time when the replica was first seen to follow it. The goal is fixed because under load a
-    /// replica never has all writes.
+    /// Fails unless a drained node is ready to serve again. The replica must have reached the sequence number `goal`.
+    /// That was its master's number when the replica was first seen to follow it. The goal is fixed, because under load
+    /// a replica never has all writes.
     async fn check_ready(
         &self,
         cluster: &Cluster,

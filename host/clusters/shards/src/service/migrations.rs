@@ -178,8 +178,8 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
             })?;
-            // In a watch-only cluster, change only the stored migration and contact no node. Its migrations come from a
-            // restored backup, and this Portolan installation never ran them.
+            // In a watch-only cluster, change only the stored migration and contact no node. Such a cluster can have
+            // migrations only from a restored backup. This Portolan installation never ran them.
             let is_watched = cluster.document.is_watched;
             if job.state.is_under_way()
                 && !is_watched

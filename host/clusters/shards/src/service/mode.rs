@@ -127,7 +127,7 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Removes the identity tags that another Portolan group has left on the nodes of a replica set.
+    /// Removes the markers with which another Portolan group identified these servers as the nodes of a replica set.
     async fn remove_other_tags(
         &self,
         cluster: &Cluster,

@@ -256,8 +256,8 @@ impl Balancer {
         if unseen.iter().any(|unseen| unseen.to_string() == trigger) {
             self.nodes.options.with(&cluster.settings).move_cool_down_ms
         } else {
-            // Rebalancing plans that are not automatic may move a recently moved slot again, because an operator sees
-            // them before they are applied.
+            // A manual rebalancing has no cool-down, so it may move a recently moved slot again. An operator reviews
+            // its plan before it is applied.
             0
         }
     }

@@ -238,8 +238,8 @@ impl Inspector {
         Ok(tagged_anew(&probe.id.clone().unwrap_or_else(NodeId::random)))
     }
 
-    /// Whether a server still has the identity tag from a deleted replica set. Fails if the tag belongs to an existing
-    /// node.
+    /// Whether a server is still marked as a node of a deleted replica set. The mark is the identity tag that Portolan
+    /// writes into a server's settings. Fails if the tag belongs to an existing node.
     async fn has_stale_tag(&self, addr: &NodeAddr, probe: &Probe) -> Result<bool, ShardsError> {
         let (Some(id), ClusterState::At(_)) = (&probe.id, probe.cluster_state) else {
             return Ok(false);
@@ -256,9 +256,9 @@ impl Inspector {
         }
     }
 
-    /// Removes the node ids that an earlier Portolan cluster stored on the joining servers, because those ids would
-    /// make the servers seem to belong to another cluster. This also lets the servers accept writes again, so call it
-    /// only after the request has been validated.
+    /// Removes old node ids from servers that are joining a cluster. An earlier Portolan cluster stored those ids, so
+    /// the servers would seem to still belong to it. Removing them also lets the servers accept writes again, so call
+    /// this only after validating the request.
     pub(super) async fn remove_stale_tags(
         &self,
         cluster: &Cluster,

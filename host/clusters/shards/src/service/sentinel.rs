@@ -62,8 +62,8 @@ impl Inventory {
         serde_json::from_slice(&answer).ok()
     }
 
-    /// Whether the nodes themselves show that no failover has replaced this master of a replica set: it accepts writes,
-    /// and every replica that could have been promoted follows it. This check needs no quorum.
+    /// Asks the nodes of a replica set whether `master` is still their master. True if it accepts writes and every
+    /// promotable replica follows it, so no failover can have replaced it. This check needs no Raft quorum.
     pub async fn is_undisputed(&self, cluster_ref: &ClusterRef, master: &NodeAddr) -> bool {
         let Ok(Some(stored)) = self.store.here(cluster_ref).await else {
             return false;

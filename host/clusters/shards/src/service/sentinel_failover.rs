@@ -19,7 +19,8 @@ use crate::probed::ProbedShard;
 
 /// How long a Sentinel may take to promote a replica.
 const PROMOTION: Duration = Duration::from_secs(5);
-/// How much longer the master's pause lasts after the promotion, to store the result and demote the old master.
+/// The extra time for which the old master's writes stay paused after a replica's promotion. It allows for storing the
+/// result and demoting the old master.
 const DEMOTION: Duration = Duration::from_secs(5);
 
 impl Failovers {
@@ -90,8 +91,8 @@ impl Failovers {
     }
 }
 
-/// The replicas among which a Sentinel would choose. Fails unless there is at least one and every one of them is
-/// acceptable.
+/// The replicas that a Redis Sentinel might promote in a failover. Fails if there is none, or if any of them must not
+/// be promoted.
 fn choices<'a>(
     shard: ProbedShard<'a>,
     request: &FailoverRequest,

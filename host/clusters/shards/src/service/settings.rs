@@ -128,8 +128,8 @@ impl Configurator {
         let (_, node) = cluster.find_node(node)?;
         let failed = || ShardsError::node(&node.addr);
         if !self.store.is_at_level_4() {
-            // Until all members are upgraded, there is no need to store that the operator has approved this server as
-            // the node. Members of older releases accept any server at the node's address, whatever its data.
+            // Some members still run an older release, so do not store the operator's approval of this server. It is
+            // not needed: those members accept any server at the node's address, whatever its data.
             return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
         }
         let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;

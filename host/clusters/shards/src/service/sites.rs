@@ -38,8 +38,9 @@ impl<'a> ClusterAtSites<'a> {
         Self { failovers: &shards.failovers, cluster_ref }
     }
 
-    /// Forecasts what the controller would do after the loss of a site. The nodes are probed again if `afresh` is set,
-    /// or if the leader has no probes for the current topology.
+    /// Predicts how the failover controller would handle each shard if a site were lost. It uses the leader's latest
+    /// probes of the nodes. It probes them again if `afresh` is set, or if there are no probes for the current
+    /// topology.
     pub async fn forecast_loss(
         self,
         cluster: &Cluster,
@@ -75,9 +76,9 @@ impl<'a> ClusterAtSites<'a> {
         self.after_relocation(cluster, &answers, relocation).await
     }
 
-    /// Moves masters away from a site, or back to it, as far as is possible at the moment. The move is done if `report`
-    /// gets no error. The future may be dropped at any point and the call repeated by any leader, and no write is ever
-    /// given up. With `force`, masters that cannot move are left in place.
+    /// Moves masters away from a site, or back to it, as far as is currently possible. The move is complete if no error
+    /// is added to `report`. The future may be dropped at any point, and any leader may repeat the call. The move never
+    /// discards a client's write. With `force`, masters that cannot move are left in place.
     pub async fn relocate(
         self,
         relocation: Relocation<'_>,
@@ -124,8 +125,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(())
     }
 
-    /// For each reachable master at the sites `from`, hands its role to a replica at the first site in `to` that has a
-    /// replica able to take over. Does nothing if automatic failover is off.
+    /// Moves each reachable master at the sites `from` to one of the sites `to`. The master hands its role to a replica
+    /// at the first such site that has a suitable one. Does nothing if automatic failover is off.
     pub async fn join(
         self,
         from: &BTreeSet<String>,
@@ -208,8 +209,8 @@ impl<'a> ClusterAtSites<'a> {
                     "it is still a replica"
                 )));
             }
-            // Check the probe too: the test write changes nothing, so it may not reach the disk and would not show a
-            // storage error.
+            // Also check whether the node's probe shows that it refuses writes. The test write below changes nothing,
+            // so it may never reach the disk and reveal a storage error.
             if let Some(refusal) = probe.write_refusal {
                 return Err(NodeError::Refused(refusal.reason));
             }
@@ -293,8 +294,8 @@ impl<'a> ClusterAtSites<'a> {
         outlooks
     }
 
-    /// Takes one step of a site's evacuation, or of undoing it: probes the nodes, stores which nodes are drained or
-    /// resumed and what must be undone later, and tells the nodes.
+    /// Takes one step of a site's evacuation, or of undoing it. It probes the cluster's nodes first. Then it stores
+    /// which nodes are drained or resumed, and what must be undone later. Finally it tells the nodes.
     async fn take_step(
         self,
         relocation: Relocation<'_>,
@@ -304,8 +305,8 @@ impl<'a> ClusterAtSites<'a> {
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
-        // Base the step on the latest stored cluster if its topology version and nodes are unchanged since the probes.
-        // An unrelated write by the leader then causes no conflict and no retry.
+        // Use the latest stored cluster for this step of moving masters, if its topology version and nodes are
+        // unchanged since the probes. An unrelated write by the leader then causes no conflict and no retry.
         let latest = store.here(self.cluster_ref).await?;
         let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
@@ -319,8 +320,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(step)
     }
 
-    /// Replaces a replica's probe result with an error if the replica could be promoted but has no room for the data.
-    /// Such a replica then does not become the master, even in a forced move between sites.
+    /// Finds replicas that could be promoted but have no room for the data, and replaces their probe results with
+    /// errors. Such a replica then does not become the master, even in a forced move between sites.
     async fn pass_over_cramped(
         self,
         cluster: &Cluster,
@@ -399,8 +400,8 @@ impl<'a> ClusterAtSites<'a> {
         noted.await.map(drop)
     }
 
-    /// Tells `node` whether it may elect itself master, as its stored state requires. Returns the node's id if the node
-    /// was allowed to again, so that the caller can record that.
+    /// Bars `node` from electing itself master, or lifts that bar, according to its stored state. Returns the node's id
+    /// if the bar was lifted, so that the caller can record that.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
         self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())

@@ -20,8 +20,8 @@ use crate::views::ClusterView;
 
 /// How many clusters are probed at a time. The replies of thousands of nodes at once would take much memory.
 const AT_ONCE: usize = 64;
-/// A cluster that has waited this long for its turn is probed anyway, so that hanging nodes do not delay the status one
-/// after another.
+/// The longest time that a cluster waits in the queue to be probed. It is then probed regardless of the concurrency
+/// limit. Otherwise the timeouts of hanging nodes would add up and delay the status response.
 const LONGEST_QUEUE_TIME: Duration = Duration::from_millis(700);
 
 /// A cluster with the current state of its nodes, and its migrations.

@@ -55,8 +55,8 @@ impl Provisioner {
     }
 }
 
-/// A copy of the topology in which each deposed master is a replica of its successor. Until a deposed master returns,
-/// Redis and Valkey nodes list it as a master without slots, which would make it a shard of its own.
+/// Returns a copy of the topology that lists each replaced master as a replica of its successor. Redis and Valkey list
+/// such a node as a master without slots until it returns. It would otherwise look like a shard of its own.
 fn with_deposed(cluster: &Cluster, topology: &Topology) -> Topology {
     let (mut mended, all) = (topology.clone(), || topology.members.iter());
     for member in

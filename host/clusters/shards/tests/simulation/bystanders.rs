@@ -26,15 +26,15 @@ pub(crate) const STALL_MS: u64 = 9_900;
 pub(crate) const CUT_MS: u64 = 4_900;
 /// The pause between two faults that the simulation injects.
 const CALM: Duration = Duration::from_secs(6);
-/// In the simulation, by how much the topology version of a rival controller, which manages the same nodes, exceeds
+/// The simulation has a rival controller that manages the same nodes. Its topology version is this much higher than
 /// Portolan's.
 const LEAD: u64 = 100;
 
 /// A deliberately planted defect that the simulation's checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// Portolan mistakes a foreign server at a node's address for that node, as release 0.3.0 did, because the group
-    /// runs at that release's feature level.
+    /// Portolan mistakes a foreign server at a node's address for that node. The test provokes this by running the
+    /// group at the feature level of release 0.3.0, which had this defect.
     TrustsServersWithoutId,
     /// Portolan fails over too early, as release 0.3.0 did. The test sets `failover_after` explicitly, which disables
     /// the minimum wait for a stalled master.

@@ -1,5 +1,5 @@
-//! The checks at the end of a run, after all faults are healed and with an operator who does only what the product
-//! advises.
+//! The checks at the end of a simulation run. All faults are healed first. The simulated operator does only what
+//! Portolan advises.
 
 use std::time::Duration;
 
@@ -40,9 +40,9 @@ pub(crate) async fn check(stage: &Stage) -> Coverage {
     coverage
 }
 
-/// Acts as an operator who follows the advice of a failed migration: migrate any other slot off its source. Kvrocks
-/// blocks writes only to the slots that it sent last, so this unblocks the failed ones. Returns the slots whose source
-/// has no other slot.
+/// Simulates an operator who follows the advice in a failed migration's error: migrate any other slot away from the
+/// source shard. Kvrocks blocks writes only to the slots that it sent last, so this unblocks the slots of the failed
+/// migration. Returns the slots that stay blocked because their shard has no other slot.
 async fn follow_advice(stage: &Stage) -> SlotSet {
     let cluster = stage.stored();
     let mut stuck = SlotSet::default();
@@ -150,8 +150,8 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that every replica replicates and has not diverged, and that every former migration source persists its
-/// topology again.
+/// Checks that every replica follows its master and has not diverged. A node stops saving its topology to disk while
+/// slots migrate away from it. Also checks that each such node saves it again.
 fn every_node_is_restored(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
     for (_, node) in cluster.nodes() {
         let addr = &node.addr;

@@ -42,7 +42,7 @@ pub(crate) struct MemoryGroup {
     /// The simulated key-value store: its last revision, and its entries by key.
     store: Mutex<(Revision, BTreeMap<Key, Record>)>,
     surroundings: Arc<dyn Surroundings>,
-    /// The `Shards` service through which the two non-leading voters probe nodes.
+    /// The `Shards` service that probes database nodes on behalf of the two simulated Raft followers.
     voter: Mutex<Weak<Shards>>,
     key: ClusterKey,
     random: Mutex<StdRng>,

@@ -23,7 +23,7 @@ use crate::trace::Trace;
 
 pub(crate) const CLUSTER_KEY: &str = "cluster/ns/c";
 pub(crate) const QUEUE_KEY: &str = "migrations/ns/c";
-/// How long after its recovery a master may still be replaced, because the leader may still be collecting probes and
+/// How long after a master has recovered a failover may still replace it. The leader may still be collecting probes and
 /// votes about the outage.
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
@@ -86,7 +86,7 @@ pub(crate) struct History {
     /// Whether to plant a defect: the group runs at the feature level of release 0.3.0, which does not verify the
     /// identity of servers.
     pub(crate) lacks_identity: AtomicBool,
-    /// Whether one of the three voters is gone.
+    /// Whether one of the three voting Raft members of the simulation is gone.
     pub(crate) lacks_voter: AtomicBool,
     cluster: Mutex<Option<Arc<Cluster>>>,
     jobs: Mutex<Vec<Job>>,

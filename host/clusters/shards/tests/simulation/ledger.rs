@@ -7,13 +7,13 @@
 //! * A fault removed it from its master's disk, and nothing could keep the replicas from copying that loss: no member
 //!   led, or the nodes that had the write had a fault of their own or were waiting to be resynchronised.
 //!
-//! If a fault empties a master that had held a write for some time, an event must report a loss, even if the write
-//! itself is excused.
+//! A fault may erase a master's data. If the master had held a write for some time, an event must then report a loss.
+//! This applies even if one of the cases above excuses the write.
 //!
-//! A write may not go missing just because its master died: every node comes back in the simulation, and its lost
-//! writes can then be counted. Two kinds of loss fail the test even if an event reports them. One is a write lost in a
-//! handover or a slot migration. The other is a write that a healthy replica still had when its master restarted
-//! without it, provided that the Raft leader was stable.
+//! The death of a master does not excuse a missing write. Every simulated node comes back, so its lost writes can be
+//! counted. Two kinds of loss fail the test even if an event reports them. The first is a write lost in a handover or a
+//! slot migration. The second is a write that a restarted master lost but a healthy replica still had, under a stable
+//! Raft leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ use crate::driver::Coverage;
 use crate::stage::{addrs, master};
 use crate::trace::Trace;
 
-/// This long after a master receives a write, its stored sequence number includes that write. So even a new leader
-/// would notice the write's loss.
+/// How long it takes until the master's sequence number in Portolan's store covers a new write. After that, even a new
+/// Raft leader would notice if the write were lost.
 const KNOWN: Duration = Duration::from_secs(15);
 /// How long the leader may need after a master's restart to stop its replicas' replication. During this time they may
 /// resync from the restarted master and lose data.
@@ -37,7 +37,8 @@ const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    /// The acknowledged write must still exist at the end of the simulation, or be counted as lost by an event.
+    /// A write that the master has acknowledged. At the end of the simulation it must still exist, or an event must
+    /// have reported it as lost.
     Owed,
     /// The master lost the write in a fault, but another live node still had it. The write must be recovered, or be
     /// reported as lost.
@@ -45,7 +46,7 @@ enum Fate {
     /// The master lost the write in a fault, but a healthy replica still had it and no fault affected the leader. The
     /// test fails unless the write is recovered.
     Protected,
-    /// The master lost the write in a fault while another live node still had it, but further faults kept Portolan's
+    /// The master lost the write in a fault, and another live node still had it. But further faults kept Portolan's
     /// leader from reacting. So the simulation does not require the write to be recovered.
     Unwatched,
     /// Faults have left no live node with the write.
@@ -60,12 +61,13 @@ struct Write {
     shard: u64,
     since: Instant,
     fate: Fate,
-    /// Set if a fault made the master lose this write. Holds the time of the last such fault, and whether the leader
-    /// knew enough to be required to report the loss.
+    /// Set if a simulated fault made the master lose this write. Holds the time of the last such fault, and whether the
+    /// leader must report the loss. It must if it had enough evidence.
     dropped: Option<(Instant, bool)>,
 }
 
-/// The nodes that may still have the writes that a master loses, and from which the leader can recover them.
+/// The simulated nodes that may still hold writes after their master has lost them. The Raft leader can recover the
+/// writes from these nodes.
 pub(crate) struct Witnesses {
     /// The nodes that the Raft leader is able to reach, so that it can stop their replication and promote them.
     pub(crate) reachable: Vec<NodeAddr>,
@@ -74,7 +76,7 @@ pub(crate) struct Witnesses {
 }
 
 /// A `writes-lost` event that Portolan has reported during the simulation. `left` starts as the reported number of lost
-/// writes, and drops for each missing write that the test attributes to this event.
+/// writes. The test subtracts each missing write that this event explains.
 struct NodeReport {
     shard: u64,
     at: Instant,
@@ -129,8 +131,8 @@ impl Ledger {
         });
     }
 
-    /// Checks a handover: the shard's new master must have all writes of the old master `from`, which was still
-    /// answering.
+    /// Checks a planned change of master, in which the old master `from` was still answering. The shard's new master
+    /// must have all of its writes.
     pub(crate) fn handed_over(&self, shard: &Shard, from: &NodeAddr) {
         let to = &shard.master().unwrap().addr;
         let writes = self.writes.iter().filter(|it| shard.slots.contains(it.slot));
@@ -158,8 +160,8 @@ impl Ledger {
                 } else if write.shard != shard.id
                     && [source, master(after, to)].iter().any(|it| write.is_at(&self.twin, it))
                 {
-                    // When a write's slot migrates, assign the write to the target shard only if the source's or the
-                    // target's master has it. Otherwise it counts as lost by the source shard.
+                    // The write's slot has migrated. Count the write for the target shard only if the source master or
+                    // the target master still has it. Otherwise the source shard has lost it.
                     (write.shard, write.since) = (shard.id, Instant::now());
                 }
             }
@@ -202,8 +204,9 @@ impl Ledger {
         }
     }
 
-    /// Records that a fault or an operator's request has affected a shard, or that the leader has died. If a master
-    /// lost writes shortly before that, the test no longer requires Portolan to recover them.
+    /// Records that a fault or an operator's request has affected a shard, or that the leader has died. This can
+    /// interrupt the recovery of writes that a master has just lost. So the test stops requiring that those writes are
+    /// recovered.
     pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>, is_fault: bool) {
         let twin = &self.twin;
         for write in &mut self.writes {
@@ -220,8 +223,8 @@ impl Ledger {
         }
     }
 
-    /// Records the death of a node. A write is marked as destroyed if the master had already lost the write and only
-    /// this node still had it.
+    /// Records the death of a simulated node. Marks as destroyed each write that the master had already lost and that
+    /// only this node still had.
     pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
@@ -241,8 +244,8 @@ impl Ledger {
     /// reported as lost.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
-        // Match each missing write to a later `writes-lost` event. Start with the newest writes, because the fewest
-        // events come after them.
+        // Each missing write must be reported by a later `writes-lost` event. Match the newest writes first, because
+        // they have the fewest events to choose from.
         for write in self.writes.iter().rev() {
             let found = self.twin.get(master(cluster, 0), &write.key);
             let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);

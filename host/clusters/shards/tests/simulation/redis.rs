@@ -8,8 +8,9 @@
 //!   of the leader.
 //! * `sentinels`: Portolan follows Sentinels that have a quorum, and ignores a single leftover one.
 //!
-//! `clients` write all the time, and every run ends with the checks of `recovery` and `audit`. A seed repeats its faults
-//! exactly. The controller's part may differ, because the tags of a replica set and Tokio's `select!` are random.
+//! The module `clients` writes all the time, and every run ends with the checks in `recovery` and `audit`. The same
+//! seed gives exactly the same faults. The controller may still act differently, because the nodes' identity tags and
+//! Tokio's `select!` are random.
 
 mod audit;
 mod clients;
@@ -54,11 +55,11 @@ impl Scenario {
 /// A deliberately planted defect that the simulation's checks must find. None of them needs a hook in the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// Portolan mistakes a foreign server at a node's address for that node, as release 0.3.0 did, because the group
-    /// runs at that release's feature level.
+    /// The group runs at the feature level of release 0.3.0. Like that release, Portolan then mistakes an unrelated
+    /// server at a node's address for that node.
     TrustsUntaggedServers,
-    /// `failover_after` is set to 3, which switches off the default wait for a stalled master, so that failovers come
-    /// as early as in 0.3.0.
+    /// Sets `failover_after` to 3 missed probes. That turns off the default extra wait for a stalled master, so
+    /// failovers come as early as in release 0.3.0.
     Impatient,
     /// The simulated servers hide their Sentinel connections, so Portolan does not notice that Sentinels run the
     /// failovers.

@@ -9,7 +9,8 @@ use tokio::time::sleep;
 
 use crate::stage::{Stage, master};
 
-/// Sets up one shard of two nodes and lets it run for `ms` milliseconds. Returns the stage and the master.
+/// Sets up one shard of two nodes and lets it run for `ms` milliseconds. Returns the simulated environment (`Stage`)
+/// and the master's address.
 async fn after(ms: u64) -> (Stage, NodeAddr) {
     let stage = Stage::new(ms, "");
     let nodes: Vec<_> = (0..2).map(|_| stage.twin.start("").addr).collect();

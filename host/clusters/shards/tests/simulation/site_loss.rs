@@ -123,7 +123,7 @@ fn pick<T: Copy>(random: &mut StdRng, among: &[T]) -> T {
     *among.choose(random).unwrap()
 }
 
-/// Creates a cluster, and lets its leader see all replicas with their masters' data.
+/// Creates a simulated cluster, and lets the Raft leader see that every replica has its master's data.
 async fn configure(stage: &Stage, random: &mut StdRng) {
     let (shards, per_shard) = (pick(random, &[1, 1, 2, 2, 4]), pick(random, &[1, 2, 3, 3, 3, 4]));
     let addrs: Vec<_> = (0..shards * per_shard).map(|_| stage.twin.start("").addr).collect();

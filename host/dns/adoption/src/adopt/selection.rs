@@ -93,9 +93,9 @@ impl Selection {
         }
     }
 
-    /// Ensures that the adoption changes no record at any provider. Plans the zone as if the chosen record sets were
-    /// adopted, deselects each set that would be rewritten, and repeats. The loop ends because each pass but the last
-    /// deselects a set.
+    /// Ensures that taking over the chosen record sets changes no record at any DNS provider. It plans the zone's
+    /// changes as if Portolan already managed those sets. It deselects each set that would be rewritten, and repeats.
+    /// The loop ends because every pass but the last deselects a set.
     pub(super) async fn prove(&mut self, drafts: &mut [ZoneDraft]) -> Result<(), SteeringError> {
         while !self.chosen.is_empty() {
             let before = self.chosen.len();
@@ -127,8 +127,8 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // Take no record set under management at a domain name where the plan would change any other record set. Sets
-        // at one name affect each other, so managing one of them could be what causes that change.
+        // If the plan would change any other record set at a domain name, adopt no record set at that name. Sets at one
+        // name affect each other, so adopting one could be the cause of that change.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",

@@ -73,7 +73,7 @@ pub struct NameFailover {
     pub provider: BindingName,
     /// The service that maintains the name's records.
     pub service: ServiceName,
-    /// The health check in words, if there is one.
+    /// A readable description of the health check, if the DNS name has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
     /// How long resolvers cache the provider's answers, in seconds. It may differ from the requested TTL.
@@ -82,7 +82,7 @@ pub struct NameFailover {
     /// Whether clients connect to a proxy of the provider, and so follow a failover without waiting for the TTL.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub proxied: bool,
-    /// Whether Portolan only watches the zone, so that the name does not move.
+    /// Whether Portolan only watches the DNS zone and never writes to it. The name then does not fail over.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
     /// The servers, the preferred one first.

@@ -1,4 +1,5 @@
-//! Pure checks that a new failover service would control all records that direct the name's clients to a server.
+//! Checks that a new failover service would control every record that sends its domain name's clients to a server. Does
+//! no I/O.
 
 use std::net::IpAddr;
 
@@ -29,8 +30,8 @@ fn cannot(reason: Message) -> SteeringError {
     ))
 }
 
-/// Refuses a request to set up DNS failover if it lists exactly one IPv4 or exactly one IPv6 address, because that
-/// address would have no spare to fail over to.
+/// Refuses a DNS failover setup that lists only one IPv4 address, or only one IPv6 address. That address would have no
+/// spare to fail over to.
 pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringError> {
     for family in Family::ALL {
         let own = spec.servers.iter().map(|it| it.address).filter(|it| Family::of(*it) == family);
@@ -55,8 +56,8 @@ fn leads_to_servers(key: &RecordKey, data: &RecordData) -> bool {
     key.leads_to_servers() || key.rtype.is("HTTPS") && data.values.iter().any(names_one)
 }
 
-/// Returns the record sets that the service takes over. Fails if a set cannot be changed, or if the takeover would
-/// remove records that the request does not mention and `replace` is not set.
+/// Returns the existing record sets that the new failover service replaces. Fails if one of them cannot be changed.
+/// Unless `replace` is set, it also fails if records that the request does not mention would be removed.
 pub(super) fn replaced(
     spec: &NameFailoverSpec,
     drafts: &[ZoneDraft],

@@ -17,8 +17,8 @@ pub(super) struct Home {
     pub(super) zone: ZoneName,
     /// The provider to use. `None` means the provider that already serves the zone.
     pub(super) provider: Option<BindingName>,
-    /// Whether the zone goes to the embedded DNS server, and the provider entry for that server (`local`) does not
-    /// exist yet.
+    /// Whether the provider `local` must be created first. That is so if the embedded DNS server is to serve the zone
+    /// and has no provider entry yet.
     pub(super) is_new: bool,
 }
 
@@ -73,7 +73,8 @@ impl Adoption {
         let guessed = || spec.zone.clone().map_or_else(|| parent(name), Ok);
         let (zone, provider) = match (&listed[..], failure, &unlisted[..]) {
             ([(zone, only)], ..) => (zone.clone(), BindingName::clone(only)),
-            // An account could not be queried and may have the zone, so do not guess.
+            // One DNS provider account could not be queried. The zone may be in that account, so fail instead of
+            // guessing where it is.
             ([], Some(error), _) => return Err(error),
             ([], None, [only]) => (guessed()?, BindingName::clone(only)),
             ([], None, []) if bindings.is_empty() => (guessed()?, binding_name(LOCAL)?),

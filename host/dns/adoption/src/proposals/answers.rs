@@ -11,21 +11,22 @@ pub(crate) type Set<'a> = (&'a RecordKey, &'a RecordData);
 /// The addresses that the clients on one ISP line get, each with its weight.
 pub(crate) type Weighted = BTreeMap<IpAddr, Option<u32>>;
 
-/// The record sets of a name, divided into those that a service can replace and those that stay.
+/// The existing record sets of a DNS name for which a failover service is proposed. The service would replace some of
+/// them, and the others stay.
 pub(crate) struct Answers<'a> {
     /// The address families of the proposed service. Every ISP line has addresses in each of these families.
     pub(crate) families: Vec<Family>,
     pub(crate) lines: BTreeMap<&'a LineCode, Weighted>,
-    /// The record sets that the service replaces, which are the source of the addresses in `lines`.
+    /// The existing record sets that the proposed DNS service would replace. The addresses in `lines` come from them.
     pub(crate) replaced: Vec<Set<'a>>,
-    /// The address and CNAME record sets that the service does not replace.
+    /// The A, AAAA and CNAME record sets that stay as they are, because the proposed service does not replace them.
     pub(crate) staying: Vec<&'a RecordKey>,
 }
 
 impl<'a> Answers<'a> {
-    /// Divides a name's record sets into those that a service can replace and the rest. The service replaces both the A
-    /// and the AAAA records if they exist on the same ISP lines. Otherwise it replaces only the type that exists on
-    /// more lines.
+    /// Splits the record sets of a domain name into those that a DNS failover service can replace, and the rest. If the
+    /// A and AAAA records exist on the same ISP lines, both can be replaced. Otherwise only the type that exists on
+    /// more lines can.
     pub(crate) fn of(sets: &[Set<'a>]) -> Self {
         let [ipv4, ipv6] = Family::ALL.map(|family| usable_lines(sets, family));
         let families = match (ipv4 == ipv6, ipv4.len() >= ipv6.len()) {
@@ -62,8 +63,8 @@ fn family_of(key: &RecordKey) -> Option<Family> {
     families.find(|family| key.rtype.is(family.record_type()))
 }
 
-/// Returns the ISP lines that have exactly one record set of `family`, without a set id and with served addresses, and
-/// no CNAME.
+/// Returns the ISP lines that have no CNAME and exactly one record set of the IP family `family`. That set must have no
+/// set id, and must have addresses that clients get.
 fn usable_lines<'a>(sets: &[Set<'a>], family: Family) -> BTreeSet<&'a LineCode> {
     let (mut usable, mut blocked) = (BTreeSet::new(), BTreeSet::new());
     for &(key, data) in sets {
@@ -77,8 +78,8 @@ fn usable_lines<'a>(sets: &[Set<'a>], family: Family) -> BTreeSet<&'a LineCode> 
     &usable - &blocked
 }
 
-/// Returns the enabled addresses with a non-zero weight. `None` if there are none, or if one is invalid, unspecified or
-/// multicast.
+/// Returns a record set's enabled addresses, except those with weight 0. Returns `None` if there are none, or if one is
+/// invalid, unspecified or multicast.
 fn served(data: &RecordData) -> Option<Weighted> {
     let values = data.values.iter();
     let values = values.filter(|value| value.enabled && value.weight != Some(0));

@@ -71,7 +71,7 @@ pub struct ProposedSite {
 /// service manages them yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Proposals {
-    /// How many names could become services, on all pages.
+    /// How many domain names could be turned into DNS failover services, counted over all pages.
     pub total: usize,
     /// The proposals on this page, sorted by name.
     pub proposals: Vec<ServiceProposal>,

@@ -36,8 +36,8 @@ pub(crate) struct Proposer {
     services: BTreeSet<String>,
     /// The domain names that existing services already publish.
     steered: BTreeSet<DomainName>,
-    /// Whether an existing service runs at all sites. Such a service would start to use any new site that is configured
-    /// with lines.
+    /// Whether an existing service runs at all sites. That service would also start to use a newly proposed site that
+    /// has ISP lines.
     has_open_service: bool,
 }
 
@@ -75,8 +75,9 @@ impl Proposer {
         proposer
     }
 
-    /// Counts the names that have different addresses per line and no service, and builds proposals for the names whose
-    /// index is in `wanted`. The record sets of each name must be adjacent in `sets`.
+    /// Finds the domain names that could become services: those with different addresses per ISP line and no service
+    /// yet. Counts them all, but builds proposals only for those whose index is in `wanted`. The record sets of each
+    /// name must be adjacent in `sets`.
     pub(crate) fn of_zone<'a>(
         &mut self,
         zone: &ZoneName,
@@ -167,8 +168,8 @@ impl Proposer {
         service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes.collect()) });
         let mut sites = Vec::new();
         for (index, duty) in duties {
-            // Put the ISP lines into a new site's own configuration only if no existing service is set to run at all
-            // sites. Such a service would otherwise start to send those lines to the new site too.
+            // A service can be set to run at all sites. If such a service exists, leave the ISP lines out of the new
+            // site's own configuration. Otherwise that service would start to send those lines to the new site too.
             if index >= first_new && !self.has_open_service {
                 let site = &mut self.pool.sites[index];
                 (site.lines, site.fallback) = (site_lines(&duty), Some(STANDARD_PRIORITY));
@@ -243,8 +244,8 @@ impl Proposer {
         })
     }
 
-    /// Makes a site serve the ISP lines in `duty`, with the weight given there. If these differ from the site's own
-    /// lines or weight, stores them in the service as an override for that site.
+    /// Assigns the ISP lines and the weight in `duty` to one site of the service. If they differ from the site's own
+    /// settings, the service stores them as an override.
     fn employ(
         &self,
         service: &mut Service,
@@ -262,9 +263,8 @@ impl Proposer {
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
-        // A site that is configured with neither ISP lines nor `fallback` becomes a fallback for all lines of this
-        // service. Other sites keep their `fallback` setting: a site with lines but no `fallback` is meant to serve
-        // only those lines.
+        // If the site has neither ISP lines nor `fallback`, make it a fallback for all lines of this service. Any other
+        // site keeps its `fallback` setting. A site with lines but no `fallback` is meant to serve only those lines.
         let is_idle = site.lines.is_empty() && site.fallback.is_none();
         let own = SiteOverride {
             lines: (!lists_them).then(|| site_lines(&duty)),

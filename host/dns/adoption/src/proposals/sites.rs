@@ -33,9 +33,8 @@ impl SitePool {
         known.flatten().copied().collect()
     }
 
-    /// Finds or proposes sites whose addresses together are exactly the addresses in `line`. Returns each site's index
-    /// and the weight per address. `codes` renames new sites: it maps a generated site code to the code that the
-    /// operator chose.
+    /// Finds or proposes sites that together have exactly the addresses in `line`. Returns each site's index and its
+    /// weight per address. `codes` maps the generated code of a new site to the code that the operator chose.
     pub(crate) fn cover(
         &mut self,
         mut line: Weighted,
@@ -46,8 +45,8 @@ impl SitePool {
         while let Some((&first, &weight)) = line.first_key_value() {
             let index = match self.best_fit(&line, families) {
                 Some(index) => index,
-                // Give a new site at most one IPv4 and one IPv6 address, so that other names can reuse the site without
-                // getting extra addresses.
+                // Give a new site at most one IPv4 and one IPv6 address. Other DNS names can then reuse the site
+                // without getting extra addresses in their records.
                 None => {
                     let is_partner = |(other, its): &(&IpAddr, &Option<u32>)| {
                         Family::of(**other) != Family::of(first) && **its == weight
@@ -65,8 +64,8 @@ impl SitePool {
         Ok(chosen)
     }
 
-    /// Finds the site that accounts for the most addresses in `line`. A site qualifies only if `line` contains all its
-    /// addresses and gives them the same weight.
+    /// Finds the site that has the most of the addresses in `line`, the existing DNS answer for one ISP line. A site
+    /// qualifies only if `line` contains all its addresses, each with the same weight.
     fn best_fit(&self, line: &Weighted, families: &[Family]) -> Option<usize> {
         // Skip sites that are given by a host name: their addresses can change at any time, so it is a coincidence if
         // they equal those in the existing records.
@@ -80,9 +79,9 @@ impl SitePool {
         fitting.min().map(|(_, index)| index)
     }
 
-    /// Finds or adds a site whose only IPv4 (or only IPv6) address is `address`, and returns its index. If `code` is
-    /// given, only the site with that code is considered. If that site is newly proposed and has no address of this
-    /// family, it gets `address`.
+    /// Finds or adds a site that has `address` as its only address of that family (IPv4 or IPv6). Returns the site's
+    /// index. If `code` is given, only the site with that code is considered. A newly proposed site of that code gets
+    /// `address` if it has none of this family.
     pub(crate) fn with_address(
         &mut self,
         address: IpAddr,

@@ -12,7 +12,8 @@ use serde_json::Value;
 use crate::contract_data::{ContractData, key};
 use crate::wire::{Hidden, ManagedService};
 
-/// The providers, sites and services as they should be after a configuration from CocoaSyncer is applied.
+/// The providers, sites and services that should exist once a pushed configuration is applied. The configuration comes
+/// from CocoaSyncer, an earlier DNS failover tool.
 #[derive(Default)]
 pub(crate) struct DesiredDeployment {
     pub(crate) bindings: BTreeMap<BindingName, BindingChange>,
@@ -20,12 +21,13 @@ pub(crate) struct DesiredDeployment {
     pub(crate) sites: Vec<Site>,
     /// The site code for each node in the pushed configuration; `None` for a node that could not be converted.
     pub(crate) site_codes: Vec<Option<SiteCode>>,
-    /// The services in the pushed configuration that run at one node or more.
+    /// The services in the configuration that CocoaSyncer (an earlier DNS failover tool) has pushed. Services that run
+    /// at no node are left out.
     pub(crate) services: Vec<Service>,
     pub(crate) removed_services: BTreeSet<ServiceName>,
     pub(crate) removed_sites: BTreeSet<SiteCode>,
-    /// The data from CocoaSyncer that does not fit into sites, services or provider bindings, without the nodes' new
-    /// secrets.
+    /// The remaining data pushed by CocoaSyncer, the earlier DNS failover tool: whatever does not fit into sites,
+    /// services or DNS provider accounts. The new secrets of its nodes are in `secrets` instead.
     pub(crate) data: ContractData,
     /// The new secrets of CocoaSyncer nodes, by the code of each node's site in lower case.
     pub(crate) secrets: BTreeMap<String, Hidden>,

@@ -1,9 +1,9 @@
 //! Converts a CocoaSyncer deployment for `portolan dns import`, without regard to the providers, sites and services
 //! that Portolan already has.
 //!
-//! A CocoaSyncer deployment that pushes its configuration still manages its own DNS records. An import replaces the
-//! deployment: each site gets the address of its node and serves its lines at once, and each service creates its
-//! records.
+//! CocoaSyncer is the earlier DNS failover tool. When it only pushes its configuration to Portolan, it still manages
+//! its own DNS records. An import replaces it instead. Each site then gets the address of its CocoaSyncer node and
+//! serves its ISP lines at once, and each service creates its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,7 +17,8 @@ use super::platforms;
 use crate::vocabulary::{ALI, ALI_HOST, ALI_PLUGIN, ALI_TTL, NONE};
 use crate::wire::{CloudPlatform, ClusterInfo, NodeInfo};
 
-/// A CocoaSyncer configuration, converted to Portolan's providers, sites and services for import.
+/// A configuration of CocoaSyncer (an earlier DNS failover tool), converted to Portolan's providers, sites and services
+/// for import.
 #[derive(Debug, Default)]
 pub struct Conversion {
     /// The providers, sites and services to import, in an order in which they can be created.
@@ -67,8 +68,9 @@ impl ResourceKind {
     }
 }
 
-/// Converts a deployment's accounts to providers, its nodes to sites, and its services. If `only` names
-/// zones, the services of other zones are left out. With `adopt`, the services replace the records that exist.
+/// Converts a deployment of CocoaSyncer (an earlier DNS failover tool). Its accounts become providers, its nodes become
+/// sites, and its services become Portolan's. If `only` names zones, the services of other zones are left out. With
+/// `adopt`, the services replace the existing DNS records.
 pub fn import(mut deployment: ClusterInfo, only: &[ZoneName], adopt: bool) -> Conversion {
     let mut nodes = nodes(&deployment);
     let of_nodes = nodes.iter_mut().map(|node| &mut node.cocoa_managed_service);
@@ -96,8 +98,8 @@ pub fn import(mut deployment: ClusterInfo, only: &[ZoneName], adopt: bool) -> Co
     conversion
 }
 
-/// All nodes of a deployment, sorted by code. This includes the node that answered, with the few fields that it gives
-/// about itself.
+/// All nodes of a CocoaSyncer deployment (an earlier DNS failover tool), sorted by code. Includes the node that sent
+/// `deployment`, which reports only a few fields about itself.
 fn nodes(deployment: &ClusterInfo) -> Vec<NodeInfo> {
     let own = NodeInfo {
         node_name: deployment.node_name.clone(),
@@ -184,7 +186,8 @@ impl Conversion {
                  {zone} first"
             ));
         }
-        // A CocoaSyncer service that no node lists runs at all sites.
+        // In a configuration of CocoaSyncer (an earlier DNS failover tool), a service runs at all sites if no node
+        // lists it.
         let runs_at = |index| listed.nodes.is_empty() || listed.nodes.contains(&index);
         let at = nodes.iter().enumerate().filter(|(index, _)| runs_at(*index));
         let at = Vec::from_iter(at.map(|(_, node)| node));

@@ -9,7 +9,7 @@ use portolan_types::{Message, message};
 use super::desired::at;
 use crate::wire::{ClusterInfo, ManagedService};
 
-/// The services that the nodes of a CocoaSyncer deployment list, without duplicates.
+/// The services that are listed by the nodes of CocoaSyncer (an earlier DNS failover tool), without duplicates.
 #[derive(Default)]
 pub(super) struct Listing<'a> {
     pub(super) services: Vec<ListedService<'a>>,
@@ -23,7 +23,8 @@ pub(super) struct ListedService<'a> {
     pub(super) name: ServiceName,
     pub(super) zone: ZoneName,
     pub(super) domain: DomainName,
-    /// The indexes of the nodes that list the service.
+    /// The indexes of the nodes that offer this service in a configuration from CocoaSyncer, an earlier DNS failover
+    /// tool.
     pub(super) nodes: BTreeSet<usize>,
 }
 
@@ -47,8 +48,8 @@ impl<'a> Listing<'a> {
             for (index, given) in info.cocoa_managed_service.iter().flatten().enumerate() {
                 let path = format!("otherCocoaSyncer[{node}].cocoaManagedService[{index}]");
                 let added = listing.add(at(path), given, Some(node));
-                // An invalid service that appears both in a node's list and in the deployment's list of all services is
-                // reported only once.
+                // The pushed configuration can list a service twice: under a node, and in the list of all services. If
+                // that service is invalid, report it only once.
                 listing.invalid.extend(added.err().filter(|_| !all.contains(given)));
             }
         }

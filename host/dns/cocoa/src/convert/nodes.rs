@@ -17,7 +17,7 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
 use crate::wire::NodeInfo;
 
-/// Converts all nodes of a CocoaSyncer deployment to sites.
+/// Converts all nodes of a CocoaSyncer deployment to Portolan sites. CocoaSyncer is an earlier DNS failover tool.
 pub(super) fn convert(
     nodes: &[NodeInfo],
     snapshot: &DeploymentSnapshot,
@@ -57,8 +57,8 @@ fn convert_node(
         return Err(converter.wrong("nodeCode")(sentence));
     }
     let same_member = |other: &&Site| other.member.is_some() && other.member == site.member;
-    // Two CocoaSyncer nodes must not map to one Raft member, unless this node's site already has that member: an
-    // operator may have given one member several sites.
+    // Two nodes of CocoaSyncer (an earlier DNS failover tool) must not map to one Raft member. The exception is a site
+    // that is already stored with that member, because an operator may give one member several sites.
     let is_stored = snapshot.all_sites().any(|it| it.code == site.code && it.member == site.member);
     if let Some(other) = desired.sites.iter().find(same_member).filter(|_| !is_stored) {
         let sentence = message!(
@@ -81,7 +81,8 @@ fn convert_node(
     Ok(code)
 }
 
-/// Converts one CocoaSyncer node to a site, based on the current state.
+/// Converts one node of CocoaSyncer (an earlier DNS failover tool) to a Portolan site, based on Portolan's current
+/// configuration.
 struct NodeConverter<'a> {
     node: &'a NodeInfo,
     at: &'a str,
@@ -184,9 +185,9 @@ impl NodeConverter<'_> {
         }
     }
 
-    /// Gives a site the address families (IPv4, IPv6) that its CocoaSyncer node declares. CocoaSyncer does not send the
-    /// addresses themselves. So the site keeps its existing addresses of those families, and the Portolan member at the
-    /// site detects any that are missing.
+    /// Sets a site's address families (IPv4, IPv6) from its node in CocoaSyncer, an earlier DNS failover tool.
+    /// CocoaSyncer does not send the addresses themselves. So the site keeps its existing addresses of those families,
+    /// and the Portolan member at the site detects any missing ones.
     fn set_addresses(&self, site: &mut Site, network: NetworkType, before: Option<&Site>) {
         let shown =
             before.map(|site| show::network_type(site, self.snapshot.data().node(&site.code)));
@@ -207,8 +208,8 @@ impl NodeConverter<'_> {
     }
 }
 
-/// Gives a site the lines that CocoaSyncer sent for it, unless it has them already. The site keeps any lines that
-/// CocoaSyncer does not know.
+/// Sets a site's ISP lines to those sent by CocoaSyncer, an earlier DNS failover tool. Does nothing if they match
+/// already. The site keeps any lines that CocoaSyncer does not know.
 fn set_lines(site: &mut Site, isps: &Isps, fresh: bool) {
     let shown = show::isps(site);
     if !fresh && shown == *isps {

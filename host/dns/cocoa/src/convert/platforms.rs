@@ -17,7 +17,8 @@ pub(super) fn keys(platform: &CloudPlatform) -> [(&'static str, &'static str, &H
     ]
 }
 
-/// Converts all CocoaSyncer platforms (DNS accounts) to provider bindings.
+/// Converts all DNS accounts ("platforms") of CocoaSyncer, an earlier DNS failover tool, to Portolan's provider
+/// configurations.
 pub(super) fn convert(
     info: &ClusterInfo,
     snapshot: &DeploymentSnapshot,
@@ -70,8 +71,8 @@ fn read(
     Ok((name, change))
 }
 
-/// The name of the new provider binding for a CocoaSyncer platform (a DNS vendor); `None` if CocoaSyncer has no such
-/// platform.
+/// The provider name to use for a DNS vendor ("platform") of CocoaSyncer, an earlier DNS failover tool. `None` if
+/// CocoaSyncer has no such platform.
 pub(super) fn new_name(platform: &str) -> Option<BindingName> {
     let known = Some(platform).filter(|platform| *platform == ALI)?;
     BindingName::parse(&known.to_ascii_lowercase()).ok()

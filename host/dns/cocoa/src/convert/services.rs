@@ -15,7 +15,8 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::ALI_TTL;
 use crate::wire::ClusterInfo;
 
-/// Converts CocoaSyncer's services to Portolan's, from both the deployment's list of all services and each node's list.
+/// Converts the services in a configuration from CocoaSyncer (an earlier DNS failover tool) to Portolan's. Reads both
+/// the overall list of services and each node's own list.
 pub(super) fn convert(
     info: &ClusterInfo,
     snapshot: &DeploymentSnapshot,
@@ -99,8 +100,8 @@ fn assign_zone(
     Ok(())
 }
 
-/// Converts a CocoaSyncer service, starting from the stored service if there is one. `has_nodes` says whether the
-/// request lists the services of each node.
+/// Converts a service from the format of CocoaSyncer, an earlier DNS failover tool. Starts from the stored service if
+/// there is one. `has_nodes` says whether the request lists the services of each node.
 fn read(
     listed: &ListedService<'_>,
     snapshot: &DeploymentSnapshot,
@@ -124,8 +125,8 @@ fn read(
     Ok(service)
 }
 
-/// Creates a service for an entry from CocoaSyncer. The service adopts the DNS records that already exist. Like
-/// CocoaSyncer, it changes their values but creates no new records.
+/// Creates a service from a service entry of CocoaSyncer, an earlier DNS failover tool. The service adopts the existing
+/// DNS records. Like CocoaSyncer, it changes their values but creates no new records.
 fn new(listed: &ListedService<'_>) -> Result<Service, SteeringError> {
     let body: Value = json!({
         "name": listed.name,

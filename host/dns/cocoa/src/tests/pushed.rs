@@ -143,7 +143,8 @@ async fn the_same_push_again_changes_nothing() {
     };
     let before = revision(&rig).await.unwrap();
     rig.push(push).await.unwrap();
-    // Sending the lists of a response back, with their masked secrets, changes nothing either.
+    // Push back the services and DNS accounts from a response, in which the secrets are masked. That must change
+    // nothing either.
     let masked = rig.answer().await;
     let lists = |name: &str| masked[name].clone();
     rig.push(pushed(Value::Null, lists("cocoaManagedService"), lists("cloudPlatformInfo")))
@@ -169,7 +170,7 @@ async fn push_removes_only_resources_that_a_push_created() {
     rig.push(pushed(Value::Null, Value::Null, Value::Null)).await.unwrap();
     assert_eq!(rig.answer().await["otherCocoaSyncer"].as_array().unwrap().len(), 3);
 
-    // Push a configuration that has only one CocoaSyncer node and no service.
+    // Push a configuration in the format of CocoaSyncer (an earlier DNS failover tool), with one node and no service.
     let mut last = node("BJ", json!(["None"]), "IPV4");
     last["cocoaManagedService"] = Value::Null;
     rig.push(pushed(json!([last]), json!([]), Value::Null)).await.unwrap();

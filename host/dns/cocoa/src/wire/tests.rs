@@ -1,4 +1,4 @@
-//! Reads JSON as Go programs write it.
+//! Tests that JSON from Go programs is read correctly.
 
 use serde_json::{Value, json};
 

@@ -27,11 +27,11 @@ const LEAST_CHANGE_MS: u32 = 2;
 pub enum LineVote {
     /// The observer reaches the target.
     Up,
-    /// The observer does not reach the target, but has reached another site in the meantime.
+    /// The probing member cannot reach the target, but has reached another site meanwhile. So its own uplink works.
     Down,
     /// The probing member reaches neither the target nor any other site.
     Isolated,
-    /// The observer does not reach the target, and does not know yet whether it reaches another site.
+    /// The probing member cannot reach the target. It does not know yet whether it can reach any other site.
     #[serde(other)]
     Suspect,
 }
@@ -39,11 +39,11 @@ pub enum LineVote {
 /// Whether the probing member could reach other sites before a probe began, which shows whether its own uplink works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Elsewhere {
-    /// This member's latest probe succeeded for at least one site other than the failing target. Holds the start time
-    /// of the newest such probe.
+    /// This member can reach another site while its health check target fails: its latest probe of at least one other
+    /// site succeeded. Holds the start time of the newest such probe.
     Reached(Instant),
-    /// This member cannot reach any other site either: its latest probes of all sites other than the failing target's
-    /// have failed, or there are no other sites.
+    /// A health check target is failing, and this member reaches no other site either. Its latest probes of all other
+    /// sites have failed, or there are no other sites.
     Unreached,
 }
 
@@ -51,8 +51,8 @@ pub enum Elsewhere {
 /// or down state itself is counted in a [`Tally`](super::Tally).
 #[derive(Debug, Clone, Default)]
 pub struct LineTally {
-    /// When the current series of failed probes began: the time at which its first probe failed or, if earlier, at
-    /// which that probe exceeded its expected duration.
+    /// When the current series of failed probes began. This is the moment when the first of them failed. If that probe
+    /// exceeded its expected duration before failing, that earlier moment counts.
     failing_since: Option<Instant>,
     vote: Option<LineVote>,
     smoothed_ms: Option<f64>,
@@ -71,8 +71,8 @@ impl LineTally {
         self.reported_ms.filter(|_| self.vote == Some(LineVote::Up))
     }
 
-    /// Whether the next call of `record` needs its `elsewhere` argument, which says if this member reaches any site
-    /// besides the target. While probes fail, that distinguishes a target that is down from a broken local network.
+    /// Whether the next call of `record` needs its argument `elsewhere`. That argument says whether this member reaches
+    /// any site besides the target. While probes fail, it tells a dead target from a broken local network.
     pub fn needs_elsewhere(&self) -> bool {
         self.failing_since.is_some() && self.vote != Some(LineVote::Down)
     }

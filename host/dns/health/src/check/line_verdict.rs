@@ -1,9 +1,9 @@
 //! Decides whether a target is up for one ISP line, from the votes of the line's observers: the members that probe from
 //! inside that line. Pure: the time is an argument.
 //!
-//! The observers of an ISP line (the members that probe from inside it) decide a target's health if "up" or "down" has
-//! more votes than the other and reaches the required number. Observers that do not answer, or reach no site, abstain.
-//! If the observers do not decide, the line uses the Raft voters' verdict on the target.
+//! Each observer votes "up" or "down" on the target. The answer with more votes wins, if it reaches the required
+//! number. Observers that do not answer, or reach no site, abstain. Without a winner, the ISP line uses the Raft
+//! voters' verdict on the target.
 
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -27,8 +27,8 @@ impl LineVotes {
         self.votes.iter().filter(|it| **it == Some(vote)).count()
     }
 
-    /// Whether the target is up, if at least `needed` of the members that probe from inside the ISP line agree, and
-    /// outnumber the others.
+    /// Whether the health check target is up, by a majority of the members that probe from inside the ISP line. `None`
+    /// on a tie, or if the majority has fewer than `needed` votes.
     fn decision(&self, needed: usize) -> Option<bool> {
         let (up, down) = (self.count(LineVote::Up), self.count(LineVote::Down));
         (up != down && up.max(down) >= needed).then_some(up > down)
@@ -52,8 +52,8 @@ pub fn median_ms(mut latencies_ms: Vec<u32>) -> Option<u32> {
     Some(latencies_ms[middle])
 }
 
-/// Who decides a site's health on an ISP line: the members that probe from inside the line (its observers), or the
-/// voting members, and why.
+/// Says which members decide whether a site is healthy for one ISP line, and why. It is either the members that probe
+/// from inside that line (its observers), or the Raft voters.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -76,8 +76,8 @@ pub enum LineBasis {
 pub struct LineVerdict {
     /// Who decides the target's health: the members that probe from inside the ISP line, or the Raft voters.
     pub basis: LineBasis,
-    /// The last up or down decision of the members that probe from inside the ISP line. It is kept while the Raft
-    /// voters decide instead, so that earlier outages still lengthen the fail-back delay afterwards.
+    /// The last up or down decision by the members that probe from inside the ISP line. It stays stored while the Raft
+    /// voters decide instead. That way, earlier outages still lengthen the wait before traffic returns to the site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     verdict: Option<Verdict>,
     /// The median of the smoothed latencies measured by the members that probe from inside the ISP line.
@@ -86,16 +86,16 @@ pub struct LineVerdict {
 }
 
 impl LineVerdict {
-    /// The up or down decision of the members that probe from inside the ISP line; `None` while the Raft voters decide
-    /// for this line instead.
+    /// Whether the target is up or down, as decided by the members that probe it from inside the ISP line. `None` while
+    /// the Raft voters decide for this line instead.
     pub fn in_force(&self) -> Option<&Verdict> {
         let decides = self.basis == LineBasis::Observers;
         self.verdict.as_ref().filter(|_| decides)
     }
 
-    /// The new verdict on a target's health for one ISP line, from the votes at `at_ms` of the members that probe from
-    /// inside the line, of which `needed` must agree. `voters` is the verdict of the Raft voters. `None` if there is
-    /// nothing to store.
+    /// Decides whether a health check target is up for one ISP line. `votes` come from the members that probe from
+    /// inside that line, at `at_ms`. At least `needed` of them must agree. `voters` is the Raft voters' verdict on the
+    /// target. Returns `None` if there is nothing to store.
     pub fn judge(
         before: Option<&Self>,
         votes: &LineVotes,
@@ -107,9 +107,9 @@ impl LineVerdict {
         let has = |vote| votes.count(vote) > 0;
         let (basis, verdict) = match votes.decision(needed) {
             Some(is_up) => {
-                // Start from the newer of two health verdicts: the one for this ISP line, and the general one of the
-                // Raft voters. A failure that only the voters saw then also delays moving this line's clients back to
-                // the recovered site.
+                // The target has two health verdicts: one for this ISP line, and a general one from the Raft voters.
+                // Start from the newer one. That way, even a failure that only the voters saw delays the return of this
+                // line's clients to the recovered site.
                 let newest = || last.into_iter().chain(voters).max_by_key(|it| it.since_ms);
                 let standing = before.and_then(Self::in_force).or_else(newest);
                 let standing = standing.map_or_else(|| Verdict::presumed_up(at_ms), Clone::clone);
@@ -132,10 +132,10 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this up or down verdict on a site may be kept for a while when the probes from inside the ISP line give
-    /// no decision. Keeping it prevents a needless failover after a lost answer, a restart or a change of leader. An
-    /// "up" verdict is not kept if a probe from inside the line fails, or if the Raft voters have judged the site down
-    /// since `recent_ms`.
+    /// Whether this verdict (a site is up or down for one ISP line) may be kept for a while. It matters when the probes
+    /// from inside that line are inconclusive. Keeping it prevents a needless failover after a lost answer, a restart
+    /// or a change of leader. An "up" verdict is dropped if a probe from inside the line fails. It is also dropped if
+    /// the Raft voters have judged the site down since `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,

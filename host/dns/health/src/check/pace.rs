@@ -33,8 +33,8 @@ pub struct Pace {
     pub down_after: u32,
     /// After this many successes in a row, a member reports a target that was down as up again.
     pub up_after: u32,
-    /// How long a target must have been up again before DNS points its ISP lines at it again. The time doubles with
-    /// each further time that the target went down within an hour, up to one hour. With 0, lines return at once.
+    /// How long a recovered health check target must stay up before DNS sends clients to it again. Each further outage
+    /// within an hour doubles this time, up to one hour. With 0, clients are sent back at once.
     pub stable_ms: u64,
 }
 

@@ -28,8 +28,8 @@ impl Silence {
     /// The upper limit on how long a failover is delayed when a target's probes only time out.
     pub const LONGEST: Duration = Duration::from_secs(30);
 
-    /// How many seconds a DNS service waits before it fails over from a health check target that has stopped answering,
-    /// given that its clients cache DNS answers for `ttl` seconds.
+    /// How many seconds DNS failover waits after a health check target stops answering. The wait is a tenth of the
+    /// records' `ttl`, up to `LONGEST`.
     pub fn patience_s(ttl: u32) -> u32 {
         (ttl / 10).min(Self::LONGEST.as_secs() as u32)
     }
@@ -56,12 +56,13 @@ impl Silence {
         }
     }
 
-    /// Records a good answer that came after the check's timeout.
+    /// Records a successful health check answer that arrived after the check's timeout.
     pub fn answered_late(&mut self, at: Instant) {
         (self.since, self.lasted) = (self.since.map(|_| at), Duration::ZERO);
     }
 
-    /// Whether the target is silent now, and a service may still wait for it before failing over.
+    /// Whether the health check target has stopped answering, but its failure is not yet definite. A service may then
+    /// still wait before it fails over.
     pub fn is_running(&self) -> bool {
         self.since.is_some() && !self.is_proven
     }

@@ -99,9 +99,9 @@ impl Tally {
         true
     }
 
-    /// When the next probe is due: one interval after the last result, with up to 10 % jitter from `random` (any
-    /// number), so that members and targets do not synchronize. Due at once if there is no result yet, and after two
-    /// fifths of the interval while a target that is up has begun to fail.
+    /// When the next probe is due: normally one interval after the last result. `random` (any number) adds up to 10 %
+    /// jitter, so that members and targets do not synchronize. The first probe is due at once. If a target that is up
+    /// has begun to fail, the wait is only two fifths of the interval.
     pub fn due_ms(&self, pace: &Pace, random: u64) -> u64 {
         self.due_in_doubt_ms(pace, random, self.state == TargetState::Up)
     }

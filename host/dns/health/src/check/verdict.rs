@@ -18,9 +18,9 @@
 //! * Voters that see the target down do not prevent the return if they are fewer than a majority. But they must be
 //!   outnumbered: at a tie the target stays as it is.
 //!
-//! With three voters, a single voter never takes a target down, because it is no majority. It brings a target back up
-//! only if *both* others answer that they cannot probe, because waiting for them would never end. Against one voter
-//! that disagrees or is silent, it only reaches a tie.
+//! With three voters, one voter alone can never mark a target down, because it is not a majority. It can mark a target
+//! up alone only if *both* others answer that they cannot probe it. Waiting for those two would never end. If another
+//! voter disagrees or does not answer, the vote is a tie.
 //!
 //! # Flap damping
 //! Lines return when the target has been up for `stable_ms` without a break. The time is doubled if the
@@ -33,8 +33,8 @@ use serde::{Deserialize, Serialize};
 use super::pace::{HOUR_MS, Pace};
 use super::state::TargetState;
 
-/// How many recent outages of a target are stored. Each doubles the fail-back delay, and this many raise even a delay
-/// of 1 ms to the one-hour limit.
+/// How many recent outages of a health check target are stored. Each outage doubles the wait before traffic returns to
+/// the target. This many doublings raise even a wait of 1 ms to the one-hour limit.
 const MAX_FLAPS: usize = 24;
 
 /// How many voters see a target in which state.
@@ -123,8 +123,8 @@ pub struct Verdict {
     /// When the target went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
     /// How many seconds the target's current or last outage is known to have lasted. Set only for a short outage in
-    /// which probes merely timed out. Each service has its own delay for which it tolerates such an outage before
-    /// failing over, and the value is rounded down to one of those delays. Stored from feature level 4.
+    /// which probes merely timed out. Each DNS service waits its own time before failing over in such an outage. This
+    /// value is rounded down to one of those waits. It is stored only at feature level 4 or higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }
@@ -137,7 +137,8 @@ impl Verdict {
         Self { up: true, since_ms: at_ms, flaps: Vec::new(), silent_s: None }
     }
 
-    /// The new verdict after `votes` at `at_ms`; `None` if the verdict does not change.
+    /// Decides whether the checked server is up or down, given the members' `votes` at the time `at_ms`. Returns the
+    /// new verdict, or `None` if it does not change.
     pub fn judge(&self, at_ms: u64, votes: &Votes) -> Option<Self> {
         match self.up {
             true if votes.take_down() => Some(Self {
@@ -151,8 +152,8 @@ impl Verdict {
         }
     }
 
-    /// Whether the target is down only because it has not answered for less than `patience_s` seconds. A service that
-    /// waits that long for a silent target does not fail over yet.
+    /// Whether the checked server is down only because it does not answer, and this has lasted less than `patience_s`
+    /// seconds. A service that is set to wait that long does not fail over yet.
     pub fn is_excused_by(&self, patience_s: u32) -> bool {
         !self.up && self.silent_s.is_some_and(|it| it < patience_s)
     }

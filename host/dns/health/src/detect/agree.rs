@@ -10,8 +10,8 @@ use super::error::{Failure, SourceAnswer};
 /// How many external services are asked for this host's address at a time, and how many must agree.
 const QUORUM: usize = 2;
 
-/// Asks external services for this host's address, two at a time, until an address leads with at least two votes or all
-/// were asked.
+/// Asks external services for this host's IP address, two at a time. Stops when one address has the most votes and at
+/// least two, or when all services have been asked.
 pub(super) async fn agree<'a, T, F, A>(sources: &'a [T], ask: F) -> Result<IpAddr, Failure>
 where
     F: Fn(&'a T) -> A,

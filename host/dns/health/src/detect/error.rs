@@ -50,8 +50,8 @@ pub struct SourceAnswer {
 }
 
 impl DetectError {
-    /// Whether none of the services that were asked for this host's address reported one. This is false if even one
-    /// answered, or if they disagreed, because any answer shows that the uplink works.
+    /// Whether no external service reported this host's address when asked. Any reported address shows that the uplink
+    /// works. So one answer, or answers that disagree, make this false.
     pub fn is_silence(&self) -> bool {
         self.tried.iter().all(|tried| match &tried.failure {
             Failure::Nothing(_) => true,

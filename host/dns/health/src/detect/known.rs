@@ -20,11 +20,12 @@ pub struct KnownAddresses {
     /// look into the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Warning>,
-    /// Since when the uplink used for detection has been down; `None` while it is up. Stored from feature level 2.
+    /// Since when the internet connection on which the site's addresses are detected has been down. `None` while it is
+    /// up. Stored only once all members support feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uplink_down_ms: Option<u64>,
-    /// When a router last pushed the addresses. Accurate only to an hour while it repeats the same addresses. Stored
-    /// from feature level 2.
+    /// When the site's router last reported its public addresses. While the addresses stay the same, this is accurate
+    /// only to an hour. Stored from feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed_ms: Option<u64>,
     /// Different addresses that were detected, and must be detected again before they replace the known ones.
@@ -44,7 +45,8 @@ pub struct Warning {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Candidate {
     addresses: Vec<IpAddr>,
-    /// How many times the candidate addresses were detected with no other addresses in between.
+    /// How often this site's new, still unconfirmed public addresses were detected, with no other addresses detected in
+    /// between.
     seen: u32,
 }
 
@@ -58,11 +60,10 @@ impl KnownAddresses {
 
 /// Decides which addresses are known after a detection.
 ///
-/// After a failed or contradictory address detection the known addresses stay, with a warning: a site does not lose its
-/// address just because it cannot be confirmed. Different addresses replace the old ones after they were found
-/// `confirmations` times (0 counts as 1) with nothing else found in between. Failures in between do not matter. So a
-/// site whose outbound traffic alternates between two uplinks keeps its address, and a real change takes one more
-/// detection. A site's first addresses count at once.
+/// If detection fails or gives contradictory results, the site keeps its known addresses, with a warning. New addresses
+/// replace them only after being detected `confirmations` times in a row (0 counts as 1). Failed detections do not
+/// break that run. So a site that alternates between two uplinks keeps its address. The price is that a real change
+/// takes one more detection. A site's first addresses are accepted at once.
 pub fn settle(
     old: Option<KnownAddresses>,
     found: Result<Vec<IpAddr>, DetectError>,

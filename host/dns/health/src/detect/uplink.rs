@@ -23,7 +23,7 @@ pub const UPLINK_UP_AFTER: u32 = 6;
 pub enum Uplink {
     /// The name of an interface of the member.
     Interface(String),
-    /// A source address of the member.
+    /// The member's local IP address that requests are sent from.
     Source(IpAddr),
 }
 

@@ -1,4 +1,5 @@
-//! Compares what a visitor gets from a spare server with what the active server returns. Pure.
+//! Compares a standby server's web pages and certificate with the active server's, as a visitor would get them. Does no
+//! I/O.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +20,8 @@ pub struct Difference {
     /// The ID with which an operator accepts the difference, such as `title-3fa9c1`. It changes when the compared
     /// values change.
     pub id: String,
-    /// Describes how the standby web server differs from the active one, with both servers' values. The text is worded
-    /// to follow the standby server's name.
+    /// Describes how the standby web server differs from the active one, with both servers' values. The text has no
+    /// subject, because the standby server's name is put in front of it.
     pub text: Message,
     /// Whether this difference would make clients fail after a failover to the standby server. An operator cannot
     /// dismiss such a difference as harmless.
@@ -43,8 +44,9 @@ impl Difference {
 }
 
 impl Visit {
-    /// Compares what a spare server returned for `host` (this visit) with what the `active` server returned, and lists
-    /// the differences. Page titles that differ only in numbers or in the names of `sites` count as equal.
+    /// Lists the differences between two servers' responses for `host`. `self` is the response of a spare server, and
+    /// `active` is that of the server in use. Page titles count as equal if they differ only in numbers or in the names
+    /// of `sites`.
     pub fn differences_from(&self, active: &Self, host: &str, sites: &[String]) -> Vec<Difference> {
         let certificates = self.certificate.as_ref().zip(active.certificate.as_ref());
         let mut found = certificates
@@ -131,9 +133,9 @@ fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<
             ),
         ));
     }
-    // The standby server's certificate expires soon. If the active server's certificate is short-lived too (valid for
-    // at most twice `NOTICE_S`), that is normal, so the standby's renewal counts as late only after three quarters of
-    // its certificate's lifetime.
+    // Check whether the standby server's certificate is overdue for renewal. A close expiry is normal if the active
+    // server's certificate is short-lived (valid for at most twice `NOTICE_S`). In that case the standby's certificate
+    // is overdue only after three quarters of its lifetime.
     let is_late = active.age_s + active.left_s > 2 * NOTICE_S || ours.age_s > 3 * ours.left_s;
     if (0..NOTICE_S).contains(&ours.left_s) && ours.left_s + DAY_S / 24 < active.left_s && is_late {
         found.push(Difference::other("expiry", [host, ""], message!("visit-expires-soon", "has a certificate that expires in {days} days, and that of the active server in {their_days}")));

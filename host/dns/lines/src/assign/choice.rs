@@ -22,8 +22,8 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// The sites that get the ISP line back because a site evacuation has ended. If set, they count as the line's
-    /// current sites when its next sites are chosen, in place of those that served it during the evacuation.
+    /// The sites that get the ISP line back because a site evacuation has ended. If set, the choice of sites treats
+    /// them as the line's current sites. It ignores those that served the line during the evacuation.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All address families (IPv4, IPv6) for which the service has records.
@@ -159,9 +159,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         candidates
     }
 
-    /// Returns the best site for the ISP line. If the service sets `spread`, and that site is healthy and configured
-    /// for the line, the result also includes the other sites that are equally healthy and configured for the same
-    /// line.
+    /// Returns the best site for the ISP line, or several sites if the service sets `spread`. For spreading, the best
+    /// site must be healthy and configured for this line. The other sites must be equally healthy and configured for
+    /// the same line.
     fn best(&self, candidates: &[Candidate<'_>]) -> Vec<SiteCode> {
         let Some(first) = candidates.first() else {
             return Vec::new();
@@ -200,9 +200,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// The rank tier of the best site that is configured for this ISP line but has no address yet. The line is reserved
-    /// for that site: sites of a worse tier must not take it. `None` if there is no such site, or the line is already
-    /// served.
+    /// An ISP line that nobody serves yet is reserved for a configured site that has no address yet. Returns the rank
+    /// tier of the best such site. Sites of a worse tier must not take the line. `None` if there is no such site, or
+    /// the line is already served.
     fn awaited(&self) -> Option<Tier> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
@@ -227,9 +227,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.standing().is_none() && self.able().any(may_beat)
     }
 
-    /// Whether the ISP line must go to the service's `last_resort` site, because no regular site can serve it in any
-    /// address family. One failed family is not enough: dual-stack clients switch to the working family only if their
-    /// connection fails.
+    /// Whether the ISP line must go to the service's `last_resort` site. That is so only if no regular site can serve
+    /// the line over either IPv4 or IPv6. One failed family is not enough, because dual-stack clients switch to the
+    /// working family only when their connection fails.
     fn needs_last_resort(&self) -> bool {
         let mut families = self.families.iter();
         !families.any(|&family| Self { family, restored: None, ..*self }.has_regular_site())
@@ -263,8 +263,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_held = |site: &&Site| {
             let is_out = match (site.intent, self.health(site)) {
                 (Intent::ForcedUp, _) => false,
-                // An evacuated site does not wait for a manual or scheduled fail-back: its outages are expected, and
-                // ending the evacuation counts as its fail-back.
+                // Do not make an evacuated site wait for a manual or scheduled fail-back (the return of its ISP lines).
+                // Its outages are expected, and ending the evacuation counts as its fail-back.
                 (Intent::Auto, _) if self.view.is_evacuated(&site.code) => false,
                 (Intent::Draining | Intent::ForcedDown, _) | (_, Health::Down) => true,
                 (_, Health::Returning { .. }) => !self.owns(&site.code),
@@ -276,7 +276,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         held.map(|site| site.code.clone()).collect()
     }
 
-    /// Whether a site would take the ISP line from the site that serves it now, or share it, if both were healthy.
+    /// Whether the site `code` would take over or share the ISP line that `owner` serves now. Assumes that both are
+    /// healthy.
     fn would_displace(&self, code: &SiteCode, owner: &Owner) -> bool {
         let rank = |code: &SiteCode| self.able().map(|it| it.0).find(|it| it.code == code);
         let best = owner.sites.iter().filter_map(rank).min();

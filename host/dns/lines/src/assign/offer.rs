@@ -37,8 +37,8 @@ pub struct Offer {
     pub candidates: Vec<OfferedSite>,
     /// The sites that serve the ISP line now, with their weights.
     pub owners: Shares,
-    /// The sites that the built-in ranking picks for the ISP line, ignoring the policy plugin. If IPv4 and IPv6 both
-    /// have healthy sites, this is the pick for the first of these families.
+    /// The sites that Portolan's own ranking would choose for the ISP line without the policy plugin. IPv4 and IPv6 are
+    /// ranked separately. This is the choice for the first address family that has a healthy site.
     pub built_in: Shares,
     /// Whether the ISP line is locked to its current sites. It is locked for `hold_ms` after the policy plugin has
     /// moved it, and during a site evacuation.
@@ -52,8 +52,9 @@ impl Offer {
     /// Combines two offers for the same ISP line, one for IPv4 and one for IPv6. An offer lists the sites from which a
     /// policy plugin may choose.
     pub(super) fn join(mut self, other: Self) -> Self {
-        // The policy plugin is shown one list of current sites for both IPv4 and IPv6. Prefer the list that differs
-        // from the built-in ranking's pick, so that the plugin sees its own earlier move even if only one family moved.
+        // The steering policy plugin sees one list of current sites for both IPv4 and IPv6. Prefer the list that
+        // differs from what the built-in ranking would choose. The plugin then sees its own earlier move, even if only
+        // one address family moved.
         if self.owners == self.built_in && other.owners != other.built_in {
             self.owners = other.owners;
         }
@@ -69,8 +70,9 @@ impl Offer {
         self
     }
 
-    /// Translates a policy plugin's choice of sites into a proposal for each address family. A family keeps the
-    /// built-in choice if the plugin chose the same sites, or if none of the chosen sites is healthy in that family.
+    /// Turns the sites that a policy plugin chose for an ISP line into a proposal for each address family (IPv4, IPv6).
+    /// Portolan's built-in choice is kept if the plugin chose the same sites. It is also kept in a family in which none
+    /// of the chosen sites is healthy.
     pub fn resolve(&self, chosen: &Shares, reason: &str) -> BTreeMap<Family, Proposed> {
         let is_built_in = match chosen.len() {
             1 => chosen.keys().eq(self.built_in.keys()),

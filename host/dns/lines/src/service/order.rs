@@ -139,7 +139,7 @@ impl Service {
     }
 
     /// Whether any of the service's sites is configured to serve the ISP line `default`. `default_sites` are the sites
-    /// that have that line in their own configuration, as opposed to the service's.
+    /// whose own configuration has that line. The service can override this.
     pub(crate) fn lists_default(&self, default_sites: &[&Site]) -> bool {
         let default = LineCode::default_line();
         let mut overridden = self.overrides.values().flat_map(|it| &it.lines).flatten();
@@ -167,8 +167,9 @@ impl Service {
     }
 }
 
-/// Finds the most specific of a site's configured ISP lines (`listed`) that equals or contains `line`. Returns how many
-/// levels above `line` the match is, as a `Tier`, and the priority configured for it.
+/// Finds the most specific of a site's ISP lines (`listed`) that equals or contains `line`. Lines are nested: `CT`
+/// contains `CT-gd`, for example. Returns the number of levels between the match and `line`, as a `Tier`, and the
+/// match's priority.
 ///
 /// The line `default` matches province, country and continent lines, but not carrier lines such as `CT` (China
 /// Telecom). A site that lists only `default` serves a carrier line only if it has a `fallback` priority.

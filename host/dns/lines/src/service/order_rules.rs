@@ -102,8 +102,8 @@ impl Service {
             "spread" => self.spread,
             _ => self.choice_fields().any(|it| it == field),
         };
-        // A service field that cannot be combined with `follow` cannot be combined with `follow_resource` either, so
-        // derive those conflicts from the entries for `follow`.
+        // Every service field that conflicts with `follow` also conflicts with `follow_resource`. So copy the conflicts
+        // of `follow` for `follow_resource`.
         let of_resource =
             conflicts().into_iter().filter(|it| it.0 == "follow" && it.1 != "follow_resource");
         let mut conflicts =

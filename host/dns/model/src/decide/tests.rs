@@ -540,9 +540,9 @@ proptest! {
         prop_assert!(again.confirmed.is_empty() && again.forgotten.is_empty());
     }
 
-    /// After every step of a plan, no CNAME is beside other data, and each line's set has a set on the line `default`
-    /// if the provider requires one. A name that had an answer still has one, except between deleting a set and
-    /// creating the conflicting set that replaces it.
+    /// Checks three rules after every step of a plan of DNS changes. No CNAME shares its name with other data. A record
+    /// set on an ISP line has a counterpart on the line `default`, if the provider requires one. A name that had an
+    /// answer still has one, except in the gap while a set is replaced by a conflicting set.
     #[test]
     fn every_step_of_a_plan_is_safe(given in any_given()) {
         let plan = given.decide();

@@ -126,7 +126,8 @@ pub trait RecordService: Send + Sync + Sized + 'static {
         cursor: Option<&str>,
     ) -> Result<Page, ProviderError>;
 
-    /// For each record, why the service cannot store it; none if it can. Sends no request.
+    /// Checks whether the DNS service can store each record. Returns one entry per record: the reason why it cannot, or
+    /// `None`. Sends no request.
     async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError>;
 
     /// Changes one record.

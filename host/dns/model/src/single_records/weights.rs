@@ -13,8 +13,8 @@ pub struct Weights {
     pub implicit: Option<u32>,
 }
 
-/// Normalizes the weights of one record set, so that desired and listed sets can be compared. If all weights equal the
-/// DNS service's default weight, all are removed. Otherwise each missing weight becomes the default.
+/// Normalizes the weights of one record set, so that a desired set can be compared with the one at the DNS service. If
+/// all weights equal the service's default weight, all are removed. Otherwise each missing weight becomes the default.
 pub(super) fn respell<'a>(
     weights: Option<&Weights>,
     values: impl IntoIterator<Item = &'a mut RecordValue>,

@@ -154,9 +154,8 @@ impl Suite<'_> {
 
     pub(super) async fn says_what_is_not_there(&self) -> Checked {
         const STEP: &str = "says what is not there";
-        // Skip the check that a nonexistent zone is reported as not found in two cases: for the embedded DNS server,
-        // which creates a zone when it is first read, and when the conformance suite is confined to a subtree of a
-        // zone.
+        // This step checks that a nonexistent zone is reported as not found. Skip it for the embedded DNS server, which
+        // creates a zone when it is first read. Also skip it if the test suite may use only a subtree of a zone.
         if !self.provider.is_remote() || self.place == Place::Subtree {
             return Ok(());
         }

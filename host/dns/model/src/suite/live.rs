@@ -16,14 +16,15 @@ pub enum Place {
     /// The conformance suite writes records at the names `suite-…` and at the apex of an unused zone. It refuses to run
     /// in a zone that already has records at those names.
     Zone,
-    /// The suite writes at the names `suite-…` below [`SUBTREE`], so no client of the zone notices it. It first deletes
-    /// the leftovers of an earlier run, and skips the checks of ALIAS records and of a nonexistent zone.
+    /// The provider conformance suite writes only at the names `suite-…` below [`SUBTREE`], so no client of the zone
+    /// notices it. The suite first deletes the leftovers of an earlier run. It skips the checks of ALIAS records and of
+    /// a nonexistent zone.
     Subtree,
 }
 
 impl Place {
-    /// Turns one of the conformance suite's record names into a name relative to the zone, below the test subtree if
-    /// that is used.
+    /// Converts a record name of the conformance suite to a name relative to the zone. If the suite runs in a test
+    /// subtree, the name is placed in that subtree.
     pub(super) fn name(self, name: &str) -> String {
         match (self, name) {
             (Self::Zone, _) => name.to_owned(),
@@ -33,8 +34,9 @@ impl Place {
     }
 }
 
-/// Like [`run`](super::run), but waits after each write for the provider's full settle time, and also deletes its
-/// record sets after a violation. Once `is_stopped` returns true, the next write fails as a violation.
+/// Runs the DNS provider conformance suite, like [`run`](super::run). After each write, it waits the full time that the
+/// provider may need to show a change. It deletes its record sets even after a failed check. Once `is_stopped` returns
+/// true, the next write fails the suite.
 pub async fn run_live(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
@@ -68,8 +70,8 @@ impl Suite<'_> {
         is_in_place && name.trim_start_matches(['*', '.', '_']).starts_with("suite-")
     }
 
-    /// Lists the keys of the existing record sets at the test suite's names. Sets on the line `default` come last,
-    /// because some providers allow deleting them only after the sets on other lines.
+    /// Lists the keys of the existing record sets at the DNS names that the test suite uses. Sets on the ISP line
+    /// `default` come last, because some providers allow deleting them only after the sets on other lines.
     async fn own_keys(&self, step: &'static str) -> Result<Vec<RecordKey>, Broken> {
         let is_own = |key: &RecordKey| {
             let is_apex_type = key.rtype.is("TXT") || key.rtype.is("ALIAS");
@@ -82,7 +84,8 @@ impl Suite<'_> {
         Ok(keys)
     }
 
-    /// Deletes as many of the suite's record sets as possible, and returns the first failure.
+    /// Deletes the DNS record sets that this test suite created. Continues after a failed deletion, and returns the
+    /// first failure.
     async fn cleans_up(&self) -> Checked {
         const STEP: &str = "cleans up";
         let mut checked = Ok(());

@@ -5,8 +5,8 @@ use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, R
 
 /// The two TTLs that the suite switches between. Both exceed the minimum TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
-/// The TTL that the suite tests in place of two hours, at a provider that accepts only TTLs from a fixed list and
-/// refuses two hours.
+/// A substitute for the conformance suite's test TTL of two hours. It is used at providers whose fixed list of allowed
+/// TTLs lacks two hours.
 const SIX_HOURS: u32 = 21_600;
 
 impl Suite<'_> {

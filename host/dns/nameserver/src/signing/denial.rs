@@ -12,9 +12,9 @@ use crate::catalog::Catalog;
 use crate::node::Node;
 use crate::zone::{Apex, Found, Zone};
 
-/// Adds NSEC or DS records to an answer for a client that validates DNSSEC. A name that does not exist gets NOERROR
-/// instead of NXDOMAIN, because older validators take its NSEC record to mean that the name exists. The exception is a
-/// client that understands the NXNAME type (`knows_nxname`, RFC 9824 §5.1).
+/// Adds NSEC or DS records to an answer for a client that validates DNSSEC. A nonexistent name gets NOERROR instead of
+/// NXDOMAIN, because older validators read its NSEC record as proof that the name exists. A client that understands the
+/// NXNAME type still gets NXDOMAIN (`knows_nxname`, RFC 9824 §5.1).
 pub(crate) fn add_proofs(
     answer: &mut Answer,
     catalog: &Catalog,

@@ -28,7 +28,7 @@ const WHEN_SECURE: u32 = 10;
 /// How long to wait before retrying after an operation on the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// For each zone, the revision of its keys at the last check, and when the next check is due.
+/// For each DNSSEC-signed zone: the store revision of its signing keys at the last check, and when to check them again.
 type Looks = HashMap<ZoneName, (Revision, Instant)>;
 
 impl ZoneSigning {

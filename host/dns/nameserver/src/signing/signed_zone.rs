@@ -34,9 +34,9 @@ impl SignedZone {
         let mut ours = self.keys.records(&self.name, rtype)?;
         let theirs = apex.and_then(|it| it.get(&LineCode::default_line(), rtype));
         let theirs = theirs.map_or_else(Vec::new, |it| it.all(&Name::root()));
-        // If another DNS provider also signs the zone, omit Portolan's CDS and CDNSKEY records in two cases: the other
-        // provider has none, or Portolan is turning DNSSEC off. Otherwise the parent zone would remove the other
-        // provider's DS record.
+        // Another DNS provider may also sign the zone. If so, omit Portolan's CDS and CDNSKEY records when that
+        // provider has none, or when Portolan is turning DNSSEC off. Publishing them would make the parent zone remove
+        // the other provider's DS record.
         if rtype != RecordType::DNSKEY
             && apex.is_some_and(|it| it.has(RecordType::DNSKEY))
             && (theirs.is_empty() || self.keys.is_ending())

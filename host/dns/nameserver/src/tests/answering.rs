@@ -127,7 +127,8 @@ fn missing_name_or_type_is_denied_with_the_soa() {
         ("www.example.com. AAAA", ResponseCode::NoError),
         ("no.example.com. A", ResponseCode::NXDomain),
         ("no.www.example.com. A", ResponseCode::NXDomain),
-        // Empty non-terminals exist.
+        // A name without records still exists if a name below it has records (an empty non-terminal). So it gets no
+        // NXDOMAIN.
         ("c.example.com. A", ResponseCode::NoError),
         ("b.c.example.com. A", ResponseCode::NoError),
         ("x.c.example.com. A", ResponseCode::NXDomain),

@@ -118,7 +118,7 @@ fn client_subnet_decides_the_line_or_else_the_source_address() {
             "{name} {network}"
         );
     }
-    // Malformed: bits beyond the prefix, and a scope in a query.
+    // Malformed EDNS client subnets: one has address bits beyond its prefix, and one has a nonzero scope in a query.
     for (network, prefix, scope) in [("10.1.0.0", 12, 0), ("10.0.0.0", 8, 8)] {
         let got = ask(&with_subnet("www.example.com.", network, prefix, scope), "::1", UDP);
         assert_eq!(got.metadata.response_code, ResponseCode::FormErr, "{network}");

@@ -31,8 +31,8 @@ pub struct SnapshotHealth<'a> {
     holds_until_ms: AtomicU64,
 }
 
-/// The cache key of a site's health: the site, the ISP line from which it is checked (`None` for the Raft voters'
-/// checks), and for how many seconds an unresponsive server still counts as up.
+/// The cache key for a site's health. The first field is the site. The second is the ISP line from which it is checked,
+/// or `None` for the Raft voters' checks. The third is for how many seconds an unresponsive server still counts as up.
 type SiteOnLine = (SiteCode, Option<LineCode>, u32);
 
 impl<'a> SnapshotHealth<'a> {
@@ -61,8 +61,9 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health(site).whole
     }
 
-    /// The health of a site as shown to operators. A site without a check of its own gets the best health of the
-    /// services that are checked there, or `None` if none has a verdict. Decisions use [`Self::site`].
+    /// The health of a site as shown to operators. A site without its own health check gets the best health among the
+    /// services checked there. That is `None` if no service has a result. Failover decisions use [`Self::site`]
+    /// instead.
     pub fn observed(&self, site: &Site) -> Option<Health> {
         if site.is_checked() {
             return Some(self.site(site));
@@ -153,8 +154,8 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health_for(line, site, patience_s).for_service(service, site, family, health_of)
     }
 
-    /// The health of each address of a site. A site's only address is returned as `Unknown` without being evaluated,
-    /// because it is published in any case.
+    /// The health of each address of a site. If the site has only one address, its health is not evaluated and is
+    /// `Unknown`. That address is published whatever its health.
     fn several_addresses(
         &self,
         line: Option<&LineCode>,

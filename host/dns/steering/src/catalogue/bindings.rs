@@ -190,14 +190,15 @@ impl Bindings {
         force: bool,
     ) -> Result<BindingView, SteeringError> {
         let name = binding_name(name)?;
-        // Each attempt parses the body again, because secrets are not cloned.
+        // Parse the body again on each retry, because the parsed form holds secrets, which are not cloned.
         self.change(&name, revision, |current| async {
             self.replace(&name, current, input::parse(body.clone())?, force).await
         })
         .await
     }
 
-    /// Changes a binding by a JSON merge patch (RFC 7396). `null` removes a field, or a credential.
+    /// Changes the configuration of a DNS provider account with a JSON merge patch (RFC 7396). `null` removes a field
+    /// or a credential.
     pub async fn patch(
         &self,
         name: &str,
@@ -337,9 +338,9 @@ impl Bindings {
         for zone in &old - &binding.zones.iter().collect() {
             txn = release_zone(&self.store, txn, name, zone, force).await?;
         }
-        // Check the zones' other providers (`check_beside`) only after the zones are added to the transaction. The
-        // transaction then guards the zones' revisions, so the commit fails if a zone gains another provider after the
-        // check.
+        // Call `check_beside`, which checks the zones' other providers, only after the zones are added to the
+        // transaction. Adding them guards their revisions. The commit then fails if a zone gains another provider after
+        // the check.
         self.check_beside(name, &binding, is_local).await?;
         let refusal = |reason| SteeringError::invalid("plugin", reason);
         self.adopter.adopt(&binding.plugin, &format!("the provider {name}"), refusal).await?;
@@ -352,7 +353,8 @@ impl Bindings {
         Ok(BindingView::new(name.clone(), stored))
     }
 
-    /// Refuses a second binding of the embedded DNS server for a zone: both would write the same records.
+    /// Refuses to configure the embedded DNS server as a provider twice for the same zone. Both providers would write
+    /// the same records.
     async fn check_beside(
         &self,
         name: &BindingName,

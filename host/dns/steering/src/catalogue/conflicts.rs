@@ -7,8 +7,8 @@ use portolan_lines::{Service, Site, host_conflict, service_lines};
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::{Message, message};
 
-/// Returns the hint for the error that a fixed record conflicts with a service: the record must use an ISP line that
-/// the service does not use.
+/// The hint for an error in which an operator-defined (fixed) record conflicts with a service. It says that the record
+/// must be on an ISP line that the service does not use.
 pub(super) fn leave_the_line() -> Message {
     message!(
         "dns-fixed-record-can-only-line",
@@ -16,8 +16,9 @@ pub(super) fn leave_the_line() -> Message {
     )
 }
 
-/// The index of the first operator-defined record that conflicts with the service: it has the service's name, one of
-/// its lines, and one of its types or the type CNAME.
+/// The index of the first record in `records` that conflicts with the service. These are the records that the operator
+/// has defined. A conflicting record has the service's name and one of its ISP lines. Its type is CNAME or one of the
+/// service's types.
 pub(super) async fn record_of(
     store: &SteeringStore,
     service: &Service,

@@ -22,8 +22,9 @@ impl Services {
         }
         let txn =
             txn.put_if(Space::Steering, &keys::service(&service.name), Revision::ZERO, service);
-        // Add the new service to the list of services at its domain name before checking that list for conflicts. The
-        // write is conditional on the list's revision, so it then fails if another service is added after the check.
+        // Each domain name has a stored list of its services. Add the write for that list first, and only then check
+        // the list for conflicts. The write expects the list's current revision. So it fails if another service is
+        // added after the check.
         let txn = self.index(txn, service, true).await?;
         let scope = Scope::Names(service.domain().into_iter().collect());
         let others = self.store.at_names::<ServicesAt>(&service.zone, &scope, Stale);

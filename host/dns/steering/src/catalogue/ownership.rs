@@ -1,4 +1,5 @@
-//! Releases record sets: they stop being desired and owned, and stay unchanged at their providers.
+//! Stops managing record sets. Portolan removes them from the desired state and no longer counts them as its own. They
+//! stay unchanged at their DNS providers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,8 +36,8 @@ impl Records {
     }
 }
 
-/// Builds one transaction per domain name. Each ends Portolan's ownership of the given record sets at that name,
-/// including at providers that no longer serve the zone but may do so again.
+/// Builds the transactions that end Portolan's ownership of the record sets in `keys`, one for each domain name. They
+/// also cover DNS providers that no longer serve the zone, because those may serve it again.
 pub(super) async fn giving_up(
     store: &SteeringStore,
     connections: &Connections,
@@ -66,8 +67,8 @@ pub(super) async fn giving_up(
             let after = stored.at(name).and_then(|document| {
                 let mut owned = document.clone().at(&document.origin);
                 for key in keys {
-                    // The ownership entry of a regional ISP line such as `CT-gd` may be keyed by the provider's own
-                    // code for the line, so try to remove that key too.
+                    // Portolan stores which record sets it owns. For a regional ISP line such as `CT-gd`, that entry's
+                    // key may use the provider's code for the line. Try to remove that key too.
                     if owned.remove(*key).is_none()
                         && let Some(own) = line_map.own_key(key)
                     {

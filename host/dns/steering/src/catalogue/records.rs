@@ -179,8 +179,8 @@ impl Records {
             (unsupported_types, refused) =
                 refused_by_all(&self.connections, &zone, &records, &touched, true).await?;
             attributes = match schemas_of(&self.connections, &zone).await {
-                // Fail while the DNS provider's plugin is still loading. Reporting instead that it supports no record
-                // attributes would make an import drop the attributes in the imported file.
+                // Fail while the DNS provider's plugin is still loading. Otherwise the provider would seem to support
+                // no record attributes, and an import would drop those in its file.
                 Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
                     return Err(error);
                 }

@@ -220,8 +220,8 @@ impl Catalogue {
         if service.survivor.is_some() {
             txn = self.services.check_records(txn, service).await?;
         }
-        // Restore the earlier assignment of the service's ISP lines to sites only if the domain name has records that
-        // must keep being served. If it has none, the service waits for health check results, as a new service does.
+        // Restore which site served each of the service's ISP lines, but only if the domain name has records that must
+        // stay served. Otherwise the service waits for health check results, like a new service.
         if let Some(owners) = delta.owners.as_ref().filter(|_| replaces_sets || delta.unmanaged) {
             txn = txn.put(Space::Steering, keys::owners(name), encode(owners));
         }

@@ -166,9 +166,9 @@ impl Services {
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
-            // If the records cannot be deleted now (the zone has no provider, or is only watched), leave them
-            // unmanaged. A pending deletion would come as a surprise when someone later adds a provider or switches the
-            // zone to `manage`.
+            // The service's records cannot be deleted now if the zone has no provider or is only watched. In that case,
+            // just stop managing them. A pending deletion would surprise someone who later adds a provider or switches
+            // the zone to `manage`.
             let zone = &stored.document.zone;
             let can_delete = self.store.serving(zone, Linearizable).await?.is_some()
                 && !self.store.is_watched(zone);
@@ -342,8 +342,8 @@ impl Services {
         self.policies.check(service, before).await
     }
 
-    /// Checks that every site exists that the service newly names. A site that it already named may have been deleted,
-    /// which must not block other changes.
+    /// Checks that the sites newly added to the service exist. Sites that were already in `before` are not checked: one
+    /// may have been deleted, which must not block other changes.
     async fn check_sites(
         &self,
         service: &Service,

@@ -36,8 +36,8 @@ pub struct SiteView {
     /// Whether the site is evacuated. It then counts as draining, whatever its `intent` is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evacuated: bool,
-    /// Whether no check has a verdict on the site, neither its own nor that of a service. The state `up` is then only assumed.
-    /// Absent for a site with a check of its own.
+    /// True if no health check has a result for the site, including the checks of its services. The state `up` is then
+    /// only assumed. Absent if the site has a check of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<bool>,
     /// Since when the site's check has had its current verdict. Milliseconds since 1970.
@@ -179,8 +179,8 @@ impl Sites {
         self.change(&code, revision, |current| async {
             let stored = current.clone().ok_or_else(|| no_site(&code))?;
             let mut document = input::patched(&stored.document, &patch)?;
-            // In a merge patch, `null` removes a field, which then gets its default. For `fallback`, `null` is a value
-            // that means "never take over lines", so keep it.
+            // In a JSON merge patch, `null` removes a field, which then gets its default. A site's `fallback` is an
+            // exception: there `null` means "never take over other sites' ISP lines". So keep that `null`.
             if patch.get("fallback").is_some_and(Value::is_null) {
                 document["fallback"] = Value::Null;
             }

@@ -31,7 +31,7 @@ impl Bounds {
     }
 }
 
-/// What the history sweep does with an entry.
+/// What the periodic cleanup does with an entry of a zone's change history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Kept,
@@ -66,7 +66,8 @@ impl Held {
     }
 }
 
-/// Returns the author of a history entry, and the first label of the name that the entry changed.
+/// A callback that takes an entry of the DNS change history. It returns the entry's author, and the first label of the
+/// domain name that was changed.
 pub(crate) type Source<'a> = &'a dyn Fn(&Held) -> (String, String);
 
 /// Decides for each history entry whether to keep it, to keep only its summary, or to drop it. The entries of each zone
@@ -89,9 +90,9 @@ pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, sou
     shrink(&mut all, bounds.all_bytes);
 }
 
-/// Reduces a zone's change history to `most` entries. An entry is dropped earlier if many newer entries have the same
-/// author, and the same first label in their domain name. So a program that writes `_acme-challenge` all day evicts
-/// only its own entries, even if people share its token.
+/// Reduces a zone's change history to `most` entries. Entries are grouped by author and by the first label of their
+/// domain name. Those with many newer entries in their group are dropped first. So a program that writes
+/// `_acme-challenge` all day evicts only its own entries, even if people share its token.
 fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     if entries.len() <= most {
         return;
@@ -113,8 +114,9 @@ fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     }
 }
 
-/// Shrinks a change history to `room` bytes. First it reduces large entries to their summaries, oldest first, as long
-/// as they fill more than half of `room` and so crowd out small entries. Then it drops the oldest entries.
+/// Shrinks a zone's change history to `room` bytes. First it reduces large entries to their summaries, oldest first,
+/// until they fill at most half of `room`. This keeps them from crowding out small entries. Then it drops the oldest
+/// entries.
 fn shrink(entries: &mut [&mut Held], room: u64) {
     let mut total: u64 = entries.iter().map(|it| it.bytes()).sum();
     let large = entries.iter().filter(|it| it.is_large());
@@ -146,8 +148,8 @@ mod tests {
         all_bytes: 6 * LARGE_BYTES,
     };
 
-    /// Builds a zone's history entries, one millisecond apart from `first_ms`. Each pair gives an entry's
-    /// `AUTHOR LABEL` and the size of its recorded changes.
+    /// Builds a zone's history entries, one millisecond apart, starting at `first_ms`. Each pair is an entry's key,
+    /// written as `AUTHOR LABEL`, and the size of its changes in bytes.
     fn zone(first_ms: u64, entries: &[(&str, u64)]) -> Vec<Held> {
         let held = (first_ms..).zip(entries).map(|(at_ms, (key, bytes))| Held {
             key: (*key).into(),

@@ -117,9 +117,9 @@ pub struct Delta {
     /// The state after the change. `None` if the record set or service is not desired any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<DeltaState>,
-    /// True if only the ownership changes: Portolan adopts records that already exist at the provider (`before` is
-    /// `None`), or stops managing records and leaves them there (`after` is `None`). If false, `None` means that the
-    /// records do not exist.
+    /// True if the DNS records stay as they are, and only their ownership changes. If `before` is `None`, Portolan
+    /// adopts records that already exist at the provider. If `after` is `None`, Portolan stops managing the records and
+    /// leaves them there. When this flag is false, `None` means that the records do not exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unmanaged: bool,
     /// Which sites served the lines of a deleted service. A revert restores this, because the service would otherwise

@@ -21,7 +21,7 @@ pub enum ChangeKind {
     Import,
     /// Portolan took over record sets that already existed at the provider.
     Adoption,
-    /// Record sets were left at the provider, unmanaged.
+    /// Portolan stopped managing some record sets, but did not delete them at the DNS provider.
     Release,
     /// A change of a service, and of the record sets that it replaces.
     Service,
@@ -42,7 +42,8 @@ pub enum Via {
 }
 
 impl Via {
-    /// The HTTP header in which a client names the operation. Older servers ignore it.
+    /// The HTTP header in which a client says that a DNS change is part of an import or an apply. Older servers ignore
+    /// it.
     pub const HEADER: &str = "portolan-via";
 
     /// Parses the header's value. `None` for an unknown value, which a later release may send.
@@ -74,13 +75,13 @@ pub(crate) struct StoredChange {
     pub(crate) counts: ChangeCounts,
     /// Whether the request's last transaction was committed.
     pub(crate) complete: bool,
-    /// A history entry's changes are split into chunks; this summarises each chunk. The summaries remain even if the
-    /// chunks were too large to keep.
+    /// A summary of each chunk in which this history entry's changes are stored. The summaries are kept even if the
+    /// chunks themselves were too large to keep.
     pub(crate) parts: Vec<PartRange>,
 }
 
-/// The number of changes in one stored chunk ([`Part`]) of a history entry, and their range of domain names, so that a
-/// page or a search reads only the parts that it needs.
+/// A summary of one stored chunk ([`Part`]) of a history entry: its number of changes and their range of domain names.
+/// With it, paging and searching read only the chunks that they need.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PartRange {
     pub(crate) count: usize,

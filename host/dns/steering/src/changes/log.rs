@@ -108,8 +108,8 @@ impl ChangeLog {
                      of the history; a backup from before it has the records"))
             })?);
         }
-        // Sort the parts by revision, because other entries may have been written between the transactions of a large
-        // entry.
+        // A large history entry is stored in parts, over several transactions. Other entries may have been written in
+        // between, so sort all parts by revision.
         parts.sort_by_key(|(_, record)| record.created);
         let mut deltas = Vec::new();
         for part in &parts {
@@ -132,8 +132,9 @@ impl ChangeLog {
                 ),
             ));
         }
-        // Members' clocks differ, so the entries' times can be out of order. Take all entries from one position onwards
-        // instead of filtering by time, so that the revert restores a state that the zone really had.
+        // Members' clocks differ, so the times in the zone's history can be out of order. Do not filter by time. Take
+        // every entry from the first one after `at_ms` onwards. Reverting those restores a state that the zone really
+        // had.
         let later = self.rows.iter().skip_while(|it| time_in(&it.0) <= at_ms);
         later.map(|row| self.load(row)).collect()
     }
@@ -164,8 +165,9 @@ impl ChangeLog {
 }
 
 impl Loaded {
-    /// Returns the first few changes of a history entry, only those at `name` if one is given. Returns `None` if there
-    /// is no such change, and an empty list if there may be some but the entry's changes are not stored.
+    /// Returns the first few record changes of this history entry. If `name` is given, only changes at that name count.
+    /// `None` means that there are none. An empty list means that there may be some, but the entry's changes are not
+    /// stored.
     fn first_changes(
         &self,
         name: Option<&DomainName>,

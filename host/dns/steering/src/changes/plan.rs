@@ -76,15 +76,15 @@ impl RevertTarget {
 
 /// All recorded changes of one record set or service, taken together.
 struct Span {
-    /// The net change, from the state before the first change to the state after the last.
+    /// The net change of the record set or service, from before its first recorded change to after its last.
     delta: Delta,
-    /// Whether, before the changes being reverted, the records existed at the provider but Portolan did not manage
-    /// them.
+    /// Whether the records existed at the provider without being managed by Portolan. This refers to the time before
+    /// the first change that is being reverted.
     was_unmanaged: bool,
-    /// Whether the last change left the records at the provider, unmanaged.
+    /// Whether the last change made Portolan stop managing the records, without deleting them at the DNS provider.
     is_unmanaged: bool,
-    /// The domain name of the changed service or record set, used to detect that fixed records were converted into a
-    /// service or back. `None` for a record set of a type other than A, AAAA or CNAME.
+    /// The domain name of the changed service or record set. It reveals that operator-defined records were converted
+    /// into a service, or back. `None` for a record set of a type other than A, AAAA or CNAME.
     shared_name: Option<DomainName>,
 }
 
@@ -114,7 +114,7 @@ impl Span {
 pub struct RevertPlan {
     pub zone: ZoneName,
     pub(crate) target: RevertTarget,
-    /// The changes from the current state to the earlier one, sorted by subject.
+    /// The changes that restore the earlier state, sorted by the record set or service that they affect.
     pub deltas: Vec<Delta>,
     /// The record sets and services that have changed again since the reverted entries.
     pub(crate) conflicts: BTreeSet<DeltaSubject>,
@@ -137,10 +137,9 @@ impl RevertPlan {
                 }
             }
         }
-        // A name's fixed record sets can be converted to a service, or the reverse. If the reverted changes first
-        // adopted existing records and then converted them, the revert must leave the records at the provider,
-        // unmanaged. If they first converted records and then stopped managing them, the revert must adopt the records
-        // again.
+        // A name's fixed record sets can be converted to a service, or the reverse. Reverting such a conversion has two
+        // special cases. If the records were adopted and then converted, the revert must leave them at the provider,
+        // unmanaged. If they were converted and then released from management, the revert must adopt them again.
         let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
             let gone = spans.values().filter(|it| is_unmanaged(it));
             let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
@@ -156,8 +155,9 @@ impl RevertPlan {
             if now == then {
                 continue;
             }
-            // A later edit by an operator conflicts with the revert. Ignore the flag `adopt` (take over existing
-            // records) in this comparison, because an earlier revert may have set it.
+            // If an operator has edited the item since the change that is being reverted, report a conflict. The
+            // comparison ignores the flag `adopt` (take over existing records), because an earlier revert may have set
+            // it.
             if now.clone().map(DeltaState::adopting) != left.map(DeltaState::adopting) {
                 conflicts.insert(subject.clone());
             }

@@ -36,9 +36,8 @@ pub struct Recorder {
     is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
-    /// Set if the request reverts earlier changes. The first value says which changes are reverted. The second lists
-    /// the record sets and services whose records stay at the provider while Portolan only starts or stops managing
-    /// them.
+    /// Set if the request reverts earlier changes. The first value says which changes. The second lists the record sets
+    /// and services that Portolan only starts or stops managing. Their records stay at the provider.
     revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
     committed: Mutex<Committed>,
 }
@@ -122,7 +121,8 @@ impl Recorder {
         });
         let member = &self.store.member;
         let stored = |key: &str| Some(member.peek(Space::Steering, key)?.value);
-        // When the store is full, record the entry without its detailed changes, so that a delete can still free space.
+        // When the store is full, leave the detailed changes out of the history entry. A request that deletes something
+        // can then still free space.
         let room = match member.quota() {
             quota if quota.is_reserve_spent() => 0,
             quota => Bounds::of(quota.limit).entry_bytes,

@@ -121,9 +121,9 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// Returns a history entry's author, and the first DNS label of the first domain name that the entry changed. When the
-/// history is trimmed, an entry is evicted sooner if many newer entries have the same author and label. A large entry
-/// gets an empty label, so that it does not push out the small entries for the same name.
+/// Returns the key that groups history entries for trimming: the author, and the first label of the first changed
+/// domain name. An entry is evicted sooner if many newer entries have the same key. A large entry gets an empty label,
+/// so that it does not push out small entries for the same name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;
@@ -134,8 +134,9 @@ fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     Some((entry.author.clone(), label.to_owned()))
 }
 
-/// Deletes the history entries, or their recorded changes, that were chosen for removal, in small transactions. It
-/// first advances the history's start time, so that a revert to an earlier time is refused instead of missing an entry.
+/// Trims a zone's change history as planned, in small transactions. It deletes either whole entries or only their
+/// recorded changes. It first advances the history's start time. A revert to an earlier time is then refused, instead
+/// of missing a deleted entry.
 async fn carry_out(
     store: &SteeringStore,
     state: &State,
@@ -165,9 +166,9 @@ async fn carry_out(
     Ok(())
 }
 
-/// Builds the transaction that updates the stored time since which a zone's change history is complete. It sets a
-/// missing time, advances it past removed entries, or deletes it once the zone has no entries and no provider. `None`
-/// if nothing changes.
+/// A zone's change history is complete only from a stored start time. This builds the transaction that sets a missing
+/// start time, or advances it past removed entries. It deletes the time if the zone has no entries and no provider.
+/// `None` if nothing changes.
 fn move_start(state: &State, zone: &ZoneName, entries: &[Held]) -> Option<Txn> {
     let (key, serves) = (keys::change_start(zone), keys::serves(zone));
     let record = state.get(Space::Steering, &key);

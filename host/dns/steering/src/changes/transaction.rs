@@ -1,7 +1,7 @@
 //! Finds out what a transaction changes in the desired state of zones. Pure.
 //!
-//! Writers guard the documents that they replace. So if the transaction commits, the currently stored values are
-//! exactly the ones that it replaces.
+//! A transaction commits only if the documents that it replaces are unchanged. So the values stored now are exactly the
+//! ones that a successful commit replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,11 +73,11 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
 }
 
 impl AtName {
-    /// Returns the changes at this domain name. Sets `unmanaged` on each change by which Portolan starts or stops
-    /// managing records that exist at the provider anyway.
+    /// Returns the changes at this domain name. Some changes only make Portolan start or stop managing records that
+    /// stay at the DNS provider. Those get the flag `unmanaged`.
     ///
-    /// A new record set or service with the flag `adopt` is always marked, even though the provider may have no records
-    /// to take over. That way a revert never deletes records that Portolan did not create.
+    /// A new record set or service with the flag `adopt` always gets `unmanaged`, even if the provider has no records
+    /// to take over. So reverting the change never deletes records that Portolan did not create.
     fn marked(mut self) -> Vec<Delta> {
         let has = |is_of_service, action| {
             let mut deltas = self.deltas.iter();
@@ -120,8 +120,8 @@ pub(crate) fn states_of(document: Option<DesiredSets>) -> BTreeMap<RecordKey, De
     sets.map(|set| (set.key.clone(), DeltaState::of_set(set))).collect()
 }
 
-/// Computes the delta of a service for each zone. A service that moves to another zone is a delete in one history and a
-/// create in the other.
+/// Computes what a change of a service adds to each zone's change history. A service that moves to another zone is
+/// recorded as deleted in the old zone and created in the new one.
 fn service_deltas(sides: [Option<Service>; 2], stored: Lookup<'_>) -> BTreeMap<ZoneName, Delta> {
     let mut deltas = BTreeMap::new();
     if sides[0] == sides[1] {

@@ -172,8 +172,8 @@ fn document(state: &DeltaState) -> Value {
     }
 }
 
-/// Describes a record set or service in one line, for one side (before or after) of a change. `other` is the opposite
-/// side; of a service, only the fields that differ from it are listed.
+/// Describes a record set or service in one line, as it is before or after a change. `other` is its state on the other
+/// side of the change. For a service, only the fields that differ from `other` are listed.
 fn text(state: &DeltaState, other: Option<&DeltaState>) -> String {
     if let DeltaState::Set(set) = state {
         let only_here = matches!(other, Some(DeltaState::Set(other)) if set.adopt && !other.adopt);
@@ -233,7 +233,8 @@ pub struct RevertPreview {
     pub changes: Vec<DeltaView>,
 }
 
-/// A request to revert. Copy `entry` or `as_of`, and `preview`, from the revert's preview.
+/// A request to revert changes of a zone. Take its fields from the response that previewed the revert: `preview`, and
+/// either `entry` or `as_of`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RevertSpec {

@@ -25,8 +25,8 @@ impl BindingWatch {
         Self { member: member.clone(), key: keys::binding(name), revision }
     }
 
-    /// Runs `work` and returns its result. Cancels it and returns `None` if the binding is changed or deleted
-    /// meanwhile.
+    /// Runs `work` and returns its result. Cancels it and returns `None` if the DNS provider's configuration is changed
+    /// or deleted meanwhile.
     pub async fn unless_changed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;

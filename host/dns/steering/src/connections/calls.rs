@@ -137,7 +137,8 @@ impl ProviderCalls {
         Ok(self.charged(self.share(1).await?))
     }
 
-    /// Waits for the call's turn in the queue, and then makes it. A failover in the same zone cancels the call.
+    /// Waits for its turn in the DNS provider's queue, and then calls the provider. A failover in the same zone cancels
+    /// the call.
     async fn in_turn<T>(
         &self,
         call: &'static str,

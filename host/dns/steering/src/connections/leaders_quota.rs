@@ -1,9 +1,10 @@
 //! Makes the provider reads of non-leader members wait for the vendor quota that the leader tracks, because a vendor
 //! counts an account's requests whichever member sends them.
 //!
-//! Before each read, a member asks the leader for permission, and reports how many requests it has sent since it last
-//! asked. The leader adds them to its count, and answers once there is room in the share of the vendor's quota that is
-//! meant for previewing changes. If the leader does not answer, the member is limited only by its own count.
+//! Before each read from a DNS provider, a member asks the leader for permission. It also reports how many requests it
+//! has sent since it last asked, and the leader adds them to its count. A share of the vendor's quota is set aside for
+//! previews of changes. The leader answers once that share has room. If the leader does not answer, only the member's
+//! own count limits it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -228,7 +228,7 @@ fn find(plugins: &Plugins, name: &str) -> Result<Plugin, ConnectError> {
     Err(refuse("plugin".to_owned(), reason))
 }
 
-/// A DNS provider that calls a plugin with the settings of one binding.
+/// A DNS provider that is implemented by a plugin, called with the settings of one configured account.
 #[derive(Clone)]
 struct PluginProvider {
     plugin: DnsPlugin,

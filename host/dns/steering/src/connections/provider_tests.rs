@@ -50,7 +50,7 @@ pub struct ProviderTest {
     pub recording: Option<Value>,
 }
 
-/// A command about a conformance test, which is sent to the leader.
+/// A request to the leader to start, stop or report on the conformance test of a DNS provider.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Order {
     /// Starts a test run in this zone, unless one is already running.

@@ -73,8 +73,9 @@ struct State {
     paused: Option<Postponed>,
     /// The revision of the provider's configuration that `failures` and `paused` apply to.
     revision: Revision,
-    /// The cached connection to the provider, with the revision of the provider's configuration and the count of plugin
-    /// changes when it was made. Its network connections stay open between calls.
+    /// The cached connection to the DNS provider, whose sockets stay open between calls. The first two fields show
+    /// whether it is outdated. They are the revision of the provider's configuration and the count of plugin changes,
+    /// both from when it was made.
     connected: Option<(Revision, u64, Arc<dyn DnsProvider>)>,
 }
 
@@ -98,8 +99,9 @@ impl BindingQueue {
         }
     }
 
-    /// Waits for a concurrency slot. Fails while the provider is paused after failures; a change of its configuration
-    /// ends the pause. A failover ignores the pause, because the failure may have concerned another zone.
+    /// Waits for a turn to call the DNS provider. Fails while calls to the provider are paused after failures. A change
+    /// of the provider's configuration ends the pause. A failover ignores the pause, because the failure may have
+    /// concerned another zone.
     pub async fn enter(
         &self,
         revision: Revision,
@@ -129,7 +131,8 @@ impl BindingQueue {
         self.slots[Priority::Plan as usize].acquire().await.ok()
     }
 
-    /// Returns the cached provider connection, if neither its binding nor the plugins have changed since it was made.
+    /// Returns the cached connection to the DNS provider. It is valid only if the provider's configuration and the
+    /// plugins have not changed since it was made.
     pub fn connected(&self, revision: Revision, plugins: u64) -> Option<Arc<dyn DnsProvider>> {
         let state = self.state.lock();
         let (of, when, provider) = state.connected.as_ref()?;

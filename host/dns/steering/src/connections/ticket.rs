@@ -1,8 +1,8 @@
 //! A ticket carries the priority of a reconcile round and its provider calls, and lets more urgent work preempt the
 //! round.
 //!
-//! A zone is reconciled by one task at a time, and routine work can wait for minutes. So more urgent work for the zone
-//! cancels routine work that is waiting for a concurrency slot or for quota, and a failover cancels it even during a
+//! One task at a time reconciles a zone, and routine work can wait for minutes. So urgent work for the zone cancels
+//! routine work that is waiting for a concurrency slot or for quota. A failover cancels routine work even during a
 //! provider call. A cancelled write stays recorded as pending, and a later reconciliation completes it.
 
 use std::collections::BTreeSet;
@@ -55,8 +55,8 @@ impl Ticket {
         })
     }
 
-    /// Creates a ticket, the value that carries a priority into DNS provider calls, for calls that are not part of
-    /// reconciling a zone.
+    /// Creates a ticket for DNS provider calls that are not part of reconciling a zone. The ticket tells those calls
+    /// their priority.
     pub fn of(priority: Priority) -> Arc<Self> {
         Self::new(priority, BTreeSet::new())
     }
@@ -67,7 +67,8 @@ impl Ticket {
         self.priority < Priority::Failover || self.names.contains(name)
     }
 
-    /// Signals that other work with this priority is waiting for the same zone, which may preempt the ticket's work.
+    /// Tells the task that is reconciling a zone that other work with `priority` waits for the same zone. Work of a
+    /// higher priority may preempt that task.
     pub fn compete(&self, priority: Priority) {
         if priority > self.priority {
             self.outranked.cancel();
@@ -88,7 +89,7 @@ impl Ticket {
         message!("dns-more-urgent-work-zone-goes", "more urgent work in the zone goes first")
     }
 
-    /// Whether the work was given up in favour of more urgent work.
+    /// Whether this work at a DNS provider was abandoned to let more urgent work go first.
     pub fn has_given_way(&self) -> bool {
         self.gave_way.load(Relaxed)
     }
@@ -98,7 +99,8 @@ impl Ticket {
         self.wait(&self.for_slot, slot).await
     }
 
-    /// Waits for the vendor's quota. `None` if more urgent work preempts this reconcile round first.
+    /// Waits until the DNS provider's request quota has room. Returns `None` if more urgent work preempts this
+    /// reconciliation first.
     pub async fn pace<T>(&self, share: impl Future<Output = T>) -> Option<T> {
         self.wait(&self.for_quota, share).await
     }

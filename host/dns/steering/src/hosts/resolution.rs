@@ -15,11 +15,11 @@ use portolan_verify::HostAnswer;
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 /// The longest time between two lookups of a host name, whatever its TTL.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// When an address disappears from the DNS answer for a site's host name, it is kept alongside the new addresses until
-/// the next lookup. This is the longest delay before that lookup.
+/// The longest wait for the next lookup after an address has disappeared from the DNS answer for a site's host name.
+/// Until that lookup, the site keeps the old address alongside the new ones.
 const OVERLAP: Duration = Duration::from_secs(10);
-/// The most addresses that are taken from one DNS answer. A site keeps the addresses of the last two answers, and those
-/// must fit its address limit.
+/// The most addresses taken from one DNS answer for a site's host name. The site keeps the addresses of the last two
+/// answers. Together they must fit the limit on addresses per site.
 const MAX_ADDRESSES: usize = 8;
 
 /// The resolver's answer for each address family (IPv4, IPv6), or why there is none.
@@ -95,8 +95,8 @@ impl Resolution {
         after
     }
 
-    /// Returns the site's previous addresses, with a warning that its host name cannot be resolved. The warning is
-    /// attached to only one IP family, as it concerns the whole host name.
+    /// Returns the site's previous addresses, with a warning that its host name cannot be resolved. The warning
+    /// concerns the whole name, so it is attached only once: to IPv4 or to IPv6.
     fn troubled(
         &self,
         before: &DetectedAddresses,

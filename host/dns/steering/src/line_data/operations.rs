@@ -49,7 +49,8 @@ impl LineData {
         })
     }
 
-    /// Returns a copy that reads and writes through another member handle, and shares the merged data.
+    /// Returns a copy that accesses the store through the handle `member`. The copy shares the merged mapping of IP
+    /// networks to ISP lines.
     #[must_use]
     pub(crate) fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), ..self.clone() }
@@ -132,8 +133,9 @@ impl LineData {
         self.get(name).await
     }
 
-    /// Creates a line source or replaces its settings, like [`Self::put`], but does not read the result back. So it
-    /// also works on a draft of the store, whose writes are not committed yet.
+    /// Creates or replaces the settings of a line source (a list of IP networks with their ISP lines). Unlike
+    /// [`Self::put`], it does not read the result back. So it also works on a draft of the store, whose writes are not
+    /// committed yet.
     pub async fn set(
         &self,
         name: &str,
@@ -226,8 +228,8 @@ impl LineData {
         change(&self.member, name, expected, None, decide).await
     }
 
-    /// Applies `edit` to an existing source of ISP line data. If `edit` returns `false`, fails with a conflict error;
-    /// `lack` is the error's text about what the source is missing.
+    /// Applies `edit` to the named source of ISP line data. `edit` returns `false` if the source lacks something that
+    /// the change needs. The call then fails with a conflict error, whose text is `lack`.
     async fn edit(
         &self,
         name: &str,
@@ -274,8 +276,8 @@ impl LineData {
         Ok(next)
     }
 
-    /// Builds the download settings from a request. An unchanged URL keeps its sealed text, so that the result can be
-    /// compared with the old settings.
+    /// Builds the settings for downloading a list of IP networks from an API request. An unchanged URL keeps its stored
+    /// ciphertext, so that the result can be compared with the old settings.
     fn subscription(
         &self,
         name: &str,

@@ -109,8 +109,8 @@ pub(crate) async fn sweep_regularly(member: &Member) {
     }
 }
 
-/// Deletes the stored chunks of IP networks that no imported list refers to and that were already `suspects` at the
-/// previous sweep. The other unreferenced chunks become the new `suspects`.
+/// Deletes stored chunks of IP networks that no imported list refers to. A chunk is deleted only if it was also
+/// unreferenced at the previous sweep. `suspects` carries the unreferenced chunks from one sweep to the next.
 pub(crate) async fn sweep(
     member: &Member,
     suspects: &mut BTreeSet<String>,

@@ -147,8 +147,8 @@ impl Source {
         self.data.iter().chain(&self.held)
     }
 
-    /// Returns why new networks look like a broken file, if they do: there are none, or more than a third of them or a
-    /// whole address family is gone.
+    /// Checks whether a new version of the list of IP networks looks broken, and returns why. It looks broken if it is
+    /// empty, or has lost over a third of its networks or a whole address family.
     pub(crate) fn doubt(&self, new: &Version) -> Option<Message> {
         if new.count() == 0 {
             return Some(message!("dns-it-has-no-networks", "it has no networks"));
@@ -179,8 +179,8 @@ impl Source {
         }
     }
 
-    /// Records the result of a download. New networks take effect, unless they look like a broken file; then they are
-    /// held back.
+    /// Records the result of downloading a list of IP networks with their ISP lines. The new list takes effect, unless
+    /// it looks like a broken file. Then it is held back for review.
     pub(crate) fn downloaded(&mut self, result: Result<Version, Message>, now_ms: u64) {
         let before = self.attempt.take().and_then(|attempt| attempt.failure);
         let failure = result.as_ref().err().map(|reason| Failure {
@@ -199,8 +199,8 @@ impl Source {
         }
     }
 
-    /// When the next download is due. After a failure, the delay equals the time for which downloads have been failing,
-    /// between a minute and the interval.
+    /// When the next download is due. After a failure, the delay is as long as downloads have been failing so far. That
+    /// delay is at least a minute, but never more than the regular download interval.
     pub(crate) fn next_download_ms(&self) -> Option<u64> {
         let interval_ms = self.subscription.as_ref()?.interval_ms;
         let Some(attempt) = self.attempt.as_ref().filter(|_| !self.is_due) else {

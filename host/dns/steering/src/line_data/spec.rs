@@ -46,7 +46,7 @@ pub struct LineImport {
     pub invert: bool,
     /// The priority of this list of IP networks where lists overlap. If left out, the list keeps its current priority.
     pub priority: Option<u32>,
-    /// Whether to import the file even if it has far fewer networks than the source currently has.
+    /// Whether to import the file even if it has far fewer IP networks than the list that it replaces.
     pub force: bool,
 }
 

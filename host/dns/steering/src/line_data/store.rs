@@ -17,8 +17,8 @@ pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
 
 /// Changes a line source. `decide` gets the current source, if any, and returns the new one, or `None` to delete it.
 ///
-/// If an import of IP networks fails, nothing refers to the chunks that were already written, and the leader deletes
-/// them later.
+/// An imported list of IP networks is stored in chunks. If the import fails, the chunks that were already written stay
+/// unreferenced. The leader deletes them later.
 pub(crate) async fn change(
     member: &Member,
     name: &str,

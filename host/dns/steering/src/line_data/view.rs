@@ -59,7 +59,7 @@ pub struct LineSourceStatus {
     pub last_download_ms: Option<u64>,
     /// When the next download is due.
     pub next_download_ms: Option<u64>,
-    /// A problem of the line source (list of IP networks) that needs an operator.
+    /// A problem with this list of IP networks and their ISP lines. An operator must resolve it.
     pub trouble: Option<Message>,
 }
 

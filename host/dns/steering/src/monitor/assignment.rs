@@ -17,8 +17,8 @@ use crate::policies::Advices;
 
 /// How often the leader retries assigning ISP lines to sites while it waits for the first health check verdicts.
 const WAITING_MS: u64 = 1_000;
-/// How often, at least, the leader reassigns the lines of services that choose sites by latency or by a policy plugin.
-/// It does so more often for a service whose minimum time between moves is shorter.
+/// The longest interval at which the leader reassigns ISP lines for services that choose sites by latency or by a
+/// policy plugin. The interval is shorter for a service whose minimum time between moves is shorter.
 const LATENCY_MS: u64 = 5_000;
 /// A minute. The time windows in which a fail-back is allowed open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
@@ -47,9 +47,9 @@ impl Decision {
     }
 }
 
-/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the sites' health as it
-/// will be once the latest probe results are confirmed. A move is postponed if it would not also be made with that
-/// health. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
+/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the sites' expected health
+/// once the latest probe results are confirmed. A move is postponed unless both the current and the expected health
+/// call for it. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,
@@ -99,9 +99,9 @@ pub(crate) fn changed_owners(
     writes
 }
 
-/// The earliest time after `now_ms` at which lines must be reassigned even without new input: a recovered target has
-/// been up long enough for a fail-back, the wait for a first health result may have ended, or a service's choice of
-/// sites may change with time.
+/// The earliest time after `now_ms` at which ISP lines must be reassigned to sites even without new input. There are
+/// three causes. A recovered health check target has been up long enough for a fail-back. The wait for a first health
+/// result may have ended. Or a service's choice of sites depends on the time.
 pub(crate) fn next_decision_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,

@@ -37,8 +37,8 @@ struct AssignmentCache {
     lines: LineJudge,
     /// Whether, at the last decision, all members supported separate health verdicts for each ISP line.
     judges_lines: bool,
-    /// Whether the members' check results in `members` agree with the up/down verdicts stored in `snapshot`, so that
-    /// none has to be rewritten.
+    /// Whether the up/down verdicts stored in `snapshot` agree with the health check results in `members`. If so, no
+    /// verdict has to be rewritten.
     is_settled: bool,
     targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
     /// How long each of the `targets` may be unresponsive before it counts as down. Computed only when a target first
@@ -47,14 +47,14 @@ struct AssignmentCache {
     /// The earliest time at which the cached assignment of ISP lines to sites can change merely because time has
     /// passed.
     again_ms: u64,
-    /// Whether all members supported omitting dead addresses from DNS records when ISP lines were last assigned to
-    /// sites. Kept to detect a change.
+    /// Whether all members were able to omit dead addresses from DNS records, as of the last assignment of ISP lines to
+    /// sites. It is kept to detect when this changes.
     leaves_out: bool,
     advices: Advices,
 }
 
-/// The documents that an evaluation of the health checks has decided to write to the store, and the events that report
-/// those changes.
+/// The result of evaluating the health checks: the documents to write to the store, and the events that report those
+/// changes.
 #[derive(Default)]
 pub(crate) struct Writes {
     /// For each document: its key, the revision on which the decision is based, and the new value. `None` deletes the
@@ -63,15 +63,15 @@ pub(crate) struct Writes {
     pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that ISP lines are moved to.
     pub(crate) moved_to: Vec<SiteCode>,
-    /// Whether these writes omit a move of an ISP line to another site, because probe results that are still
-    /// unconfirmed could change that move.
+    /// Whether moving an ISP line to another site was postponed and left out of these writes. A move waits while
+    /// unconfirmed probe results could still change it.
     pub(crate) is_postponed: bool,
 }
 
 /// Turns the members' observations into verdicts and assignments of lines to sites, for one term of this member as
 /// leader.
 pub struct Evaluator<'a> {
-    /// Collects the members' observations.
+    /// Collects the health check results of the group's members.
     pub monitor: &'a HealthMonitor,
     /// The metrics that show the decisions.
     pub meter: &'a HealthMeter,

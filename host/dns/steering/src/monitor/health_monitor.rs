@@ -131,7 +131,8 @@ impl HealthMonitor {
         })
     }
 
-    /// Why this member cannot run a service's check at one of its sites, while the group has no verdict on that target.
+    /// Why this member cannot run a service's health check at one of the service's sites. Reported only while the group
+    /// has not decided whether that check's target is up or down.
     pub fn obstacle_of(&self, service: &Service, sites: &[Site]) -> Option<Message> {
         service.check.as_ref()?;
         let mut own = sites.iter().filter(|it| service.runs_at(&it.code));

@@ -16,8 +16,8 @@ use crate::monitor::matrix::{SiteChecks, services_by_site};
 /// How many checks or services a message names.
 const MAX_NAMED: usize = 3;
 
-/// Reports the sites that are unreachable from an ISP line although the Raft voters reach them, and the lines from
-/// which nothing is reachable. A target that is also down for the voters is reported elsewhere.
+/// Reports two problems. One is a site that the Raft voters reach but that is unreachable from an ISP line. The other
+/// is a line from which nothing is reachable. A target that is also down for the voters is reported elsewhere.
 pub(crate) fn line_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let snapshot = health_view.snapshot;
     let all = snapshot.line_verdicts.values();
@@ -90,8 +90,8 @@ fn stranded(
     served: Option<&BTreeMap<&str, &LineCode>>,
 ) -> Message {
     let snapshot = health_view.snapshot;
-    // List only the services that have no record of their own for this ISP line. A service with such a record either
-    // moves the line to another site or is reported as `service-unserved`.
+    // List only the services that have no DNS record for this particular ISP line. The other services move the line to
+    // another site, or are reported as `service-unserved` if they cannot.
     let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
     let failing = without_line.map(|(name, _)| *name).filter(|name| {
         let service = snapshot.services.get(*name).map(|it| &it.document);

@@ -15,8 +15,8 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::Observations;
 use crate::monitor::reports::Observers;
 
-/// How long a member that checks from an ISP line may take to restart. When too few such members report, the line's
-/// health verdicts are kept for this long, plus the time needed for new check results.
+/// The time allowed for restarting a member that runs health checks from inside an ISP line. If too few of these
+/// members report, the line keeps its last results. It keeps them for this long, plus the time that new checks take.
 pub(crate) const RESTART_MS: u64 = 5_000;
 /// The minimum interval between two store writes that update only measured latencies and no health verdict. Each such
 /// write covers only the `LATENCIES_AT_ONCE` health check targets that have waited longest.
@@ -27,10 +27,10 @@ const LATENCIES_AT_ONCE: usize = 200;
 /// with an empty state.
 #[derive(Default)]
 pub(crate) struct LineJudge {
-    /// For each health check target and ISP line: the time since which too few members on that line have reported on
-    /// the target, while its last up or down state is still being kept.
+    /// For each health check target and ISP line: since when too few members on that line have reported on the target.
+    /// An entry exists only while the target's last up or down state is still kept.
     lingering: HashMap<(TargetId, LineCode), u64>,
-    /// The last time that health verdicts were stored only because their latencies had changed.
+    /// When the up or down verdicts of health checks were last stored for a mere change in latency.
     latencies_stored_ms: Option<u64>,
     /// The earliest time at which a target's health verdict on an ISP line can change without new check results.
     again_ms: Option<u64>,
@@ -47,14 +47,15 @@ struct Case<'a> {
 }
 
 impl LineJudge {
-    /// Whether a timer has expired that can change an ISP line's health verdict without new check results, such as the
-    /// grace period for members that stopped reporting.
+    /// Whether the health verdicts of ISP lines must be recomputed because a timer has expired, even without new check
+    /// results. One such timer is the grace period for members that stopped reporting.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.again_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// Computes the writes for the per-ISP-line health verdicts that these check results change, and deletes the
-    /// verdicts of targets that are not checked any more. `needed` members on a line must agree.
+    /// Computes the store writes that update each health check target's up/down verdict for each ISP line. A verdict
+    /// needs the agreement of `needed` members on that line. The writes also delete the verdicts of targets that are no
+    /// longer checked.
     pub(crate) fn changes(
         &mut self,
         snapshot: &SteeringSnapshot,
@@ -150,8 +151,8 @@ impl LineJudge {
     }
 }
 
-/// The earliest time after `now_ms` at which a recovered health check target has been up on an ISP line for long enough
-/// that the line may fail back to its site.
+/// The next time after `now_ms` at which an ISP line may fail back to a recovered site. The site's health check target
+/// must first stay up on that line for long enough.
 pub(crate) fn next_return_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,

@@ -1,5 +1,5 @@
-//! Predicts the verdicts after the death of a site, by running the evaluator's own logic on modified member reports.
-//! Pure.
+//! Predicts which health check targets would count as up or down after a site dies. It runs the leader's real
+//! evaluation on modified copies of the members' check results. Does no I/O.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -37,22 +37,24 @@ pub struct SiteLoss<'a> {
     pub now_ms: u64,
 }
 
-/// The health check verdicts that the group is predicted to reach at each stage after a site dies.
+/// A simulation of one site's outage. It holds the health check results that the members are expected to agree on at
+/// each stage.
 pub struct LossVerdicts {
-    /// The simulated store snapshot right after a site dies, before any check has failed. The only change is that the
-    /// latencies measured by the site's own members are gone. `None` if none of those members checks from an ISP line.
+    /// The predicted state of the store right after a site dies, before any health check has failed. It lacks only the
+    /// latencies that the site's own members measured. `None` if none of those members runs checks from an ISP line.
     pub undetected: Option<SteeringSnapshot>,
     /// The predicted state once the health checks of the dead site have failed.
     pub detected: SteeringSnapshot,
-    /// The simulated store snapshot for the last stage of a site's outage: the members at that site are dead, and the
-    /// health check results that they reported for their ISP lines have expired. `None` if none of those members runs
-    /// health checks for an ISP line.
+    /// The predicted state in the last stage of a site's outage. By then, the members at that site are dead. The health
+    /// check results that they reported for their ISP lines have expired. `None` if none of them runs health checks for
+    /// an ISP line.
     pub lapsed: Option<SteeringSnapshot>,
-    /// The longest time from the detection of a site's outage until the health verdicts from that site's members
-    /// expire. Those members run checks on behalf of their ISP lines, and stop reporting when the site dies.
+    /// The longest time, in milliseconds, from detecting a site's outage until the health verdicts from its Raft
+    /// members expire. Those members run health checks on behalf of their ISP lines, and stop reporting when the site
+    /// dies.
     pub lapse_ms: u64,
-    /// The health checks that could not declare one of the dead site's addresses down, because too few Raft voters are
-    /// able to run them.
+    /// The health checks that would fail to declare an address of the dead site down. Too few voting Raft members can
+    /// run these checks to reach a majority.
     outvoted: HashSet<Check>,
     /// Whether the site is detected as down only because its member stops answering: the site has no health check, and
     /// the member dies with it.
@@ -73,8 +75,9 @@ impl LossVerdicts {
         let of_member =
             self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
-        // If no check can be run by enough Raft voters, the members that probe from inside the ISP lines decide whether
-        // the site is down. That takes twice as long, because they must first rule out a failure of their own uplink.
+        // Normally the Raft voters decide whether a site is down. If too few of them can run any health check, the
+        // members that probe from inside the ISP lines decide. They take twice as long, because they must first rule
+        // out a failure of their own uplink.
         let fastest = decisive
             .chain(of_member)
             .chain(self.uplink_ms)
@@ -85,17 +88,18 @@ impl LossVerdicts {
 }
 
 impl SiteLoss<'_> {
-    /// Predicts the verdicts after the site's death, assuming that the members' results for all other targets stay as
-    /// in `reports`.
+    /// Predicts which health check targets would count as up or down once the site is lost. Assumes that the members'
+    /// results for targets at other sites stay as in `reports`.
     pub fn verdicts(&self, before: &SteeringSnapshot, reports: &MemberReports) -> LossVerdicts {
         let dead = self.dead_targets(before);
         let (mut after, mut reports) = (before.clone(), reports.clone());
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer =
             reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
-        // When predicting the loss of a site, usually only that site's health check targets need a new up/down verdict.
-        // Re-evaluate all targets if the votes of the members lost with the site may matter for other targets too: that
-        // is, if one of those members probes from an ISP line, or if any member already sees a target as down.
+        // When predicting a site's loss, usually only that site's health check targets need a new up/down verdict. But
+        // the members lost with the site also vote on other targets. Their votes may matter if one of them probes from
+        // an ISP line. They may also matter if any member already sees a target as down. In both cases, re-evaluate all
+        // targets.
         let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
@@ -169,8 +173,8 @@ impl SiteLoss<'_> {
         dead
     }
 
-    /// Changes a member's report to what the member would report after the site's death. A check that it cannot run
-    /// stays without a result.
+    /// Rewrites a member's health check report to predict what it would say after the site fails. Checks that the
+    /// member cannot run still have no result.
     fn see_down(&self, member: &mut MemberReport, dead: &Targets) {
         let view = &mut member.view;
         view.has_answered = match member.is_voter {
@@ -214,9 +218,9 @@ impl SiteLoss<'_> {
     }
 }
 
-/// Simulates a member that reaches no other site and so suspects its own uplink: the health votes that it casts for its
-/// ISP line change from "down" to "isolated". This applies only to the health check targets in `outvoted`: those for
-/// which too few Raft voters are left to declare them down.
+/// Simulates a member that reaches no other site and so suspects its own uplink. Its health votes for its ISP line
+/// change from "down" to "isolated". Only the votes on the health check targets in `outvoted` change. Too few Raft
+/// voters are left to declare those targets down.
 fn doubt_uplink(
     observer: &mut MemberReport,
     snapshot: &SteeringSnapshot,
@@ -243,8 +247,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies the health verdicts from a simulation to the snapshot, but only for the health check targets in `judged`.
-/// The simulation saw no other targets, so its writes would wrongly delete the other targets' verdicts as obsolete.
+/// Applies simulated health verdicts to the snapshot, but only for the health check targets in `judged`. The simulation
+/// saw no other targets, so `writes` would wrongly delete their verdicts as obsolete.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

@@ -140,8 +140,8 @@ pub(crate) fn observed_lines(snapshot: &SteeringSnapshot) -> BTreeSet<&LineCode>
     all.flat_map(|it| it.document.lines.keys()).collect()
 }
 
-/// For each site, the services that send the clients of the ISP line `line` there. Each service maps to the line of the
-/// DNS record used: `line` itself, or a broader line that it falls back to.
+/// For each site, the services that send the clients of the ISP line `line` to that site. Each service comes with the
+/// line of the DNS record that those clients get. That is `line` itself, or a broader line as a fallback.
 pub(crate) fn services_by_site<'a>(
     snapshot: &'a SteeringSnapshot,
     line: &LineCode,

@@ -33,18 +33,18 @@ pub(crate) struct TargetObservation {
     /// The smoothed duration of the target's probes. Only a member that checks from an ISP line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
-    /// For how many seconds the target has not answered. Set only while probes time out and the outage is still short
-    /// enough for a service to wait it out instead of failing over.
+    /// For how many seconds the checked server has not answered. Set only while its probes time out. It is no longer
+    /// set once the outage is too long for any service to keep waiting instead of failing over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) silent_s: Option<u32>,
-    /// Whether the target is under suspicion: its last probe failed, or one timed out recently. Never set for a target
-    /// that is merely slow.
+    /// Whether the health check target may be failing: its last probe failed, or one timed out recently. Never set for
+    /// a target that is merely slow.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missed: bool,
 }
 
 impl TargetObservation {
-    /// The fields whose changes must be reported to the leader.
+    /// The fields of this health check result that the Raft leader must be told about when they change.
     fn news(&self) -> impl PartialEq {
         (
             self.state,
@@ -77,8 +77,8 @@ pub(crate) struct Cursor {
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Report {
-    /// The health check results that have changed since the position (`cursor`) given in the request. Contains all
-    /// results if that cursor is no longer valid because the member has since restarted or dropped a target.
+    /// The health check results that have changed since the request's `cursor`. If the member has since restarted or
+    /// dropped a target, that cursor is invalid. All results are then included.
     Changes {
         cursor: Cursor,
         changed: Reported,
@@ -96,8 +96,8 @@ pub struct OwnObservations {
     line: Option<LineCode>,
     log: Mutex<Log>,
     pub(crate) measurements: Measurements,
-    /// Notified when a health check target that was up or down changes its state, or this member changes its vote on
-    /// whether the target is reachable from its ISP line.
+    /// Notified when a health check target leaves the state up or down. Also notified when this member changes its vote
+    /// on whether its ISP line can reach the target.
     pub(crate) turned: Notify,
 }
 

@@ -8,8 +8,8 @@ use portolan_types::Message;
 use crate::monitor::health_monitor::HealthMonitor;
 
 impl HealthMonitor {
-    /// For a failing site, or a service at it: when a member last saw it up (0 if never), and why its check fails. Only
-    /// the leader knows this.
+    /// For a failing site, or a service at that site, returns when a member last saw it up (0 if never) and why its
+    /// health check fails. Only the Raft leader knows this.
     pub fn onset(
         &self,
         site: &Site,

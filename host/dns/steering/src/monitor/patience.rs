@@ -1,5 +1,5 @@
-//! Avoids failovers that would cost more than the outage. A name's patience is how long it tolerates a silent server,
-//! and depends on its TTL. Pure.
+//! Delays DNS failovers that would cost more than the outage. Each DNS name has a "patience": how long it waits for a
+//! server that does not answer. The patience depends on the name's TTL. Does no I/O.
 //!
 //! * A target that stops answering is voted down only after one of the names that depend on it has run out of patience.
 //! * A member that reaches no server at all may have lost its own link, so its votes wait for the longest patience.
@@ -41,11 +41,10 @@ impl Patience {
         all
     }
 
-    /// Adjusts the members' health reports, before the vote on each target, for services that are configured to
-    /// tolerate short outages. A target whose probes time out still counts as up as long as every service that uses it
-    /// tolerates an outage of that length. After that, the outage's reported length is rounded down to the longest of
-    /// the services' tolerances that it has reached. The adjusted reports include that length only if `can_store` is
-    /// set.
+    /// Adjusts the members' health reports for services that tolerate short outages. This happens before the vote on
+    /// each health check target. A target whose probes time out still counts as up while all its services tolerate that
+    /// outage. Once one does not, the outage's length is rounded down to the longest tolerance that it has reached. The
+    /// reports include that length only if `can_store` is set.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
@@ -102,8 +101,8 @@ fn is_blind(member: &MemberReport, targets: &BTreeMap<TargetId, (Target, Vec<Mes
     addresses.len() > 1
 }
 
-/// Predicts the DNS steering snapshot, assuming that further probes confirm the latest probe results. `None` if no
-/// health check target would change between up and down.
+/// Predicts the DNS steering state once each health check target's latest probe result is confirmed. `None` if no
+/// target would change between up and down.
 pub(super) fn foreseen(
     snapshot: &SteeringSnapshot,
     reports: &MemberReports,
@@ -129,9 +128,9 @@ pub(super) fn foreseen(
     foreseen
 }
 
-/// Postpones moves of ISP lines between sites that would soon be revised. `foreseen` is the assignment expected once
-/// the latest probe results are confirmed. A line on which `after` disagrees with it is reset to its sites in `before`.
-/// Returns whether any line was reset.
+/// Postpones moves of ISP lines between sites if the moves would soon be revised. `after` is the proposed assignment of
+/// lines to sites. `foreseen` is the one expected once the latest probe results are confirmed. Where they differ, a
+/// line keeps its sites from `before`. Returns whether any move was postponed.
 pub(super) fn postpone(before: &Owners, after: &mut Owners, foreseen: &Owners) -> bool {
     let mut is_postponed = false;
     for (line, families) in before.lines.iter() {

@@ -1,8 +1,8 @@
 //! The loop that repeatedly probes one target.
 //!
-//! A probe of an unresponsive target takes its whole timeout, so the next probe starts on its own connection as soon as
-//! the previous one is later than usual. The first success cancels the other probes. While the target is unresponsive,
-//! one extra probe runs with a much longer timeout, to tell a slow server from a dead one.
+//! A probe of an unresponsive target takes its whole timeout. So once a probe takes longer than usual, the next one
+//! starts on its own connection. The first success cancels the other probes. While the target is unresponsive, one
+//! extra probe runs with a much longer timeout. It tells a slow server from a dead one.
 
 use std::time::Duration;
 

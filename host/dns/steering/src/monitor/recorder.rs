@@ -54,8 +54,8 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
 }
 
 impl Recorder {
-    /// Adds a sample to the stored health history of each ISP line and site. Returns `true` if sampling can pause,
-    /// because no member checks from an ISP line and no such history exists.
+    /// Adds a sample to the stored health history of each pair of ISP line and site. Returns `true` if sampling can
+    /// pause. That is so when no member runs checks from an ISP line, and no history is stored.
     async fn look(&mut self, evaluator: &Evaluator<'_>) -> Result<bool, SteeringError> {
         let (store, now_ms) = (&evaluator.monitor.store, now_ms());
         let cells = self.cells(&store.snapshot(), now_ms);

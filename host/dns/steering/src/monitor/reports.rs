@@ -29,8 +29,8 @@ impl MemberReports {
             && pairs.all(|(one, other)| one.view.observations.ptr_eq(&other.view.observations))
     }
 
-    /// Whether any member reports a target that has only recently begun to time out. A service may be configured to
-    /// wait out such a short outage instead of failing over.
+    /// Whether any member reports a health check target whose probes have only recently begun to time out. A service
+    /// may be configured to wait out such a short outage instead of failing over.
     pub(crate) fn has_silence(&self) -> bool {
         self.0.iter().flat_map(|it| it.view.observations.values()).any(|it| it.silent_s.is_some())
     }

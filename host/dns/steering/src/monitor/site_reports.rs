@@ -15,8 +15,8 @@ use crate::monitor::HealthMonitor;
 pub struct SiteReport {
     pub state: SiteState,
     /// When the site was last heard from, in milliseconds since 1970. `None` if nothing checks the site. For this
-    /// member's own site it is the current time, as long as the uplink works. For another site it is when this member
-    /// last saw the site up or, failing that, when the group last marked it up or down.
+    /// member's own site, it is the current time while the uplink works. For another site, it is when this member last
+    /// saw the site up. If it never did, it is when the group last marked the site up or down.
     pub heard_ms: Option<u64>,
 }
 

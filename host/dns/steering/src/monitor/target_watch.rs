@@ -18,9 +18,9 @@ use crate::monitor::vantage::Vantage;
 /// How many probes of one target may be under way together.
 const MOST_AT_ONCE: u32 = 3;
 
-/// The number of consecutive failures of one health check, summed over all of a site's addresses in one IP family. The
-/// count survives address changes, so a site is found to be down even if no single address lasts long enough to fail
-/// the required number of probes.
+/// Counts the consecutive failures of one health check, over all of a site's addresses in one IP family. The count
+/// survives address changes. So a site is found to be down even if its address changes too often for any one address to
+/// fail enough probes.
 #[derive(Clone, Default)]
 pub(crate) struct Failures(Arc<AtomicU32>);
 
@@ -89,8 +89,9 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// Marks a site's new address as down before its first probe, if the site's other addresses have already failed
-    /// often enough to count as down. Returns that initial observation, or `None` if they have not failed that often.
+    /// A new address of a site starts as down if the site's other addresses have already failed often enough. This
+    /// applies that rule before the address's first probe. Returns the initial "down" observation, or `None` if the
+    /// rule does not apply.
     pub(crate) fn inherit(&mut self, of_site: &Failures, now_ms: u64) -> Option<TargetObservation> {
         of_site.are_enough(&self.pace).then(|| {
             self.tally.presume_down(now_ms);
@@ -138,7 +139,8 @@ impl<'a> TargetWatch<'a> {
         self.silence.is_running()
     }
 
-    /// Records the result of the extra probe with a long timeout, which tells a slow server from a dead one.
+    /// Records the result of a health check probe that was sent with a longer timeout than usual. That probe tells a
+    /// slow server from a dead one.
     pub(crate) fn record_late(&mut self, is_good: bool, ended: Instant) {
         self.is_slow = is_good;
         if is_good {
@@ -180,8 +182,8 @@ impl<'a> TargetWatch<'a> {
         if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
             self.silent_at = Some(ended);
         }
-        // Remember a timeout of this target for two probe rounds. If this member's own network link caused the timeout,
-        // the probes of the other targets need that long to fail too.
+        // Remember this health check target's timeout for two probe rounds. The cause may be this member's own network
+        // link. The probes of the other targets would then fail too, but may need that long to do so.
         let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
             + self.pace.timeout(TargetState::Down);
         self.silent_at.take_if(|at| ended > *at + 2 * round);

@@ -77,8 +77,8 @@ impl Leader {
         leader
     }
 
-    /// Simulates that the member on the ISP line `code` votes `vote` on some health check targets, and runs the
-    /// leader's decision a second later. `at` selects the targets by a suffix of their description.
+    /// Simulates a `vote` on health check targets by the member on the ISP line `code`. The vote applies to the targets
+    /// whose description ends with `at`. The leader's decision runs a second later.
     fn sees(&mut self, code: &str, at: &str, vote: LineVote, latency_ms: u32) -> usize {
         let is_up = vote == LineVote::Up;
         for (id, (target, _)) in self.snapshot.purposes() {
@@ -224,7 +224,7 @@ fn latencies_are_stored_rarely_and_only_when_they_have_changed() {
     assert_eq!(latencies, [Some(120), Some(120), Some(30), None]);
 }
 
-/// Every later release must read the stored line verdicts and line histories without loss.
+/// Every later release must read the stored health verdicts and histories of ISP lines without losing a field.
 #[test]
 fn every_stored_field_is_read_and_written_again() {
     fn assert_kept<D: Document>(document: Value) {

@@ -43,7 +43,7 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             add(TroubleKind::SiteDown, subject, message, since_ms);
         }
     }
-    // Return early if every verdict is up, because building the list of all targets is slow.
+    // Return early if every health check target is up, because building the list of all targets is slow.
     if snapshot.verdicts.values().all(|it| it.document.up) {
         return open;
     }

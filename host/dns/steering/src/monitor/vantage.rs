@@ -19,8 +19,8 @@ use tokio::time::Instant;
 /// enough, because that target may be unreachable too.
 const CALLED: usize = 3;
 
-/// A group of health check targets that serve as controls for one another: if this member reaches one of them, the
-/// failure of another is not caused by the member's own uplink.
+/// A group of health check targets whose results are compared to rule out a local network fault. If this member reaches
+/// one of them, its own uplink is not why another fails.
 type Peers = BTreeMap<TargetId, IpAddr>;
 
 /// This member's state for running health checks from its ISP line: which targets it votes on, and which it reaches.
@@ -30,8 +30,8 @@ pub(crate) struct Vantage(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     groups: Vec<Peers>,
-    /// The health check targets that this member votes on for its ISP line. Each value holds the target's address and
-    /// indexes into `groups`. Those groups list other targets, whose probes show whether this member's own uplink
+    /// The health check targets that this member votes on for its ISP line. Each value is the target's address and a
+    /// list of indexes into `groups`. The probes of the targets in those groups show whether this member's own uplink
     /// works.
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
     /// The targets whose latest probe succeeded, each with the start time of that probe.
@@ -41,9 +41,9 @@ struct Known {
 }
 
 impl Known {
-    /// The other targets that this member still reaches, which show that a failure of `id` is not caused by its own
-    /// uplink. Each comes with the start time of its latest probe. Only other addresses of the same IP family count,
-    /// because an uplink can lose IPv6 alone.
+    /// The other health check targets that this member still reaches, each with the start time of its latest probe.
+    /// They show that a failure of the target `id` is not caused by this member's own uplink. Only other addresses of
+    /// the same IP family count, because an uplink can lose IPv6 alone.
     fn reached_peers(&self, id: &TargetId) -> impl Iterator<Item = (&TargetId, Instant)> {
         self.judged.get(id).into_iter().flat_map(move |(own, groups)| {
             let peers = groups.iter().flat_map(|index| &self.groups[*index]);
@@ -109,8 +109,8 @@ impl Vantage {
         votes
     }
 
-    /// Whether this member currently reaches some other health check target comparable to `id`. If it does, a failure
-    /// of `id` is not caused by this member's own internet uplink.
+    /// Whether this member can reach another health check target that is comparable to the target `id`. If so, its own
+    /// internet uplink works and is not the reason why `id` fails.
     pub(crate) fn elsewhere(&self, id: &TargetId) -> Elsewhere {
         let newest = self.0.lock().reached_peers(id).map(|(_, at)| at).max();
         newest.map_or(Elsewhere::Unreached, Elsewhere::Reached)

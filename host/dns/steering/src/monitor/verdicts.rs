@@ -12,12 +12,12 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::{MemberView, Observations, TargetObservation};
 use crate::monitor::reports::MemberReports;
 
-/// The most sites and services that an event about one target names. Thousands of services can share a target, and the
-/// whole journal is one stored value.
+/// An event about a health check target lists at most this many of the sites and services that use it. The limit is
+/// needed because thousands of services can share a target, and all events are stored as one value.
 pub(super) const NAMED_PURPOSES: usize = 20;
 
-/// Computes the writes for the verdicts that these votes change, and deletes the verdicts of targets that are not
-/// checked any more.
+/// Computes the store writes that update each health check target's up/down verdict from the members' reports. The
+/// writes also delete the verdicts of targets that are no longer checked.
 pub(crate) fn changed_verdicts(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -55,8 +55,8 @@ pub(crate) fn changed_verdicts(
     writes
 }
 
-/// For how many seconds a majority of the voters has had no answer from a health check target. [`u32::MAX`] if the
-/// target's failure must cause a failover at once, even for services that tolerate a short time without answers.
+/// For how many seconds a majority of the voters has had no answer from a health check target. Some services tolerate a
+/// short time without answers. [`u32::MAX`] means that even they must fail over at once.
 fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     let mut all = Vec::from_iter(reports.voters().map(|voter| {
         let down = voter
@@ -100,9 +100,9 @@ fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<V
     }
 }
 
-/// Whether a target's stored verdict is "up" although all voters that can probe it see it down. This happens when the
-/// other voters cannot probe it, so that "down" gets too few votes. The caller deletes the stale verdict, so that a
-/// dead site does not count as up forever.
+/// Whether a health check target is stored as "up", although every voting member that can probe it sees it down. This
+/// happens when the other members cannot probe it, so "down" gets too few votes. The caller deletes the stale "up", so
+/// that a dead site does not count as up forever.
 fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
     verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
 }

@@ -15,14 +15,14 @@ pub(crate) struct Basis {
     pub(super) binding: (String, Revision),
     pub(super) desired: HashMap<DomainName, Revision>,
     pub(super) services: HashMap<DomainName, Revision>,
-    /// For each domain name, the keys and revisions of the remaining documents that the plan depends on: its services,
-    /// and their assignments of ISP lines to sites.
+    /// For each domain name, the keys and revisions of further documents from which its record changes were planned.
+    /// These are the name's services and their assignments of ISP lines to sites.
     pub(super) others: HashMap<DomainName, Vec<(String, Revision)>>,
 }
 
 impl Basis {
-    /// Adds a guard on the revision of the provider's configuration. Every transaction for a zone's planned record
-    /// changes needs it.
+    /// Makes `txn` fail if the DNS provider's configuration has changed since it was read. Every transaction for a
+    /// zone's planned record changes needs this guard.
     pub(crate) fn guard_binding(&self, txn: Txn) -> Txn {
         let (key, revision) = &self.binding;
         txn.guard(Space::Steering, key.as_str(), *revision)

@@ -12,7 +12,7 @@ use portolan_types::{Message, ToMessage, message};
 #[error("{0}")]
 pub struct NodesUnknown(pub Message);
 
-/// A node of a shard that a service points to.
+/// A database node in a shard that a service's DNS records point to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacedNode {
     /// The index of the node's shard.

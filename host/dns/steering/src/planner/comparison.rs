@@ -94,9 +94,9 @@ impl Comparer<'_> {
             .map_err(|error| provider.failed("normalize", error))?;
         let refused_texts =
             leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized).await;
-        // Treat the existing TTL as correct in two cases, to avoid a needless write. Either it equals the desired TTL,
-        // although the provider would raise that value on a write. Or the set is proxied, so the provider chooses the
-        // TTL.
+        // Avoid a needless write by accepting the existing TTL in two cases. In one, it equals the desired TTL,
+        // although the provider would raise that value on a write. In the other, the provider proxies the record set,
+        // and so chooses the TTL itself.
         for desired in &desired {
             if let Some(Ok(normal)) = normalized.get_mut(&desired.key)
                 && let Some(existing) = observed.sets.get(&desired.key)

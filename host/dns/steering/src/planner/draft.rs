@@ -21,8 +21,9 @@ use super::learnt::Learnt;
 use super::{OwnershipIndex, Planner, service_names};
 use crate::connections::{CopyBinding, ProviderCalls};
 
-/// An editable copy of the stored state of a part of a zone at one provider. The caller adds the records read from the
-/// provider, makes changes, and gets the plan that the reconciler would make.
+/// An editable copy of the stored state of part of a DNS zone at one provider. It is used to preview changes. The
+/// caller adds the records read from the provider, and makes its edits. It then gets the record changes that the
+/// reconciler would plan.
 pub struct ZoneDraft {
     /// Identifies the zone, and which of its DNS providers this draft is for.
     pub copy: ZoneCopy,
@@ -93,9 +94,9 @@ impl ZoneDraft {
         &self.line_map
     }
 
-    /// The key that a record set at the provider has, or would get, in the desired state. A set that is not desired yet
-    /// gets Portolan's code for a nested line (such as `CT-gd`) instead of the provider's, so that the key works at
-    /// other providers too.
+    /// The key in the desired state for a record set that exists at the provider. A set that is already desired keeps
+    /// its key. Any other set gets Portolan's code for a nested ISP line (such as `CT-gd`) instead of the provider's
+    /// code. That key works at other providers too.
     pub fn desired_key(&self, set: &RecordSet) -> RecordKey {
         match self.records.contains_key(&set.key) {
             true => set.key.clone(),
@@ -126,8 +127,8 @@ impl ZoneDraft {
         owned
     }
 
-    /// Plans the zone's record changes as if `added` were desired in addition to, or in place of, [`Self::records`],
-    /// and the ownership were `owned`.
+    /// Plans the zone's record changes for a hypothetical state. The desired sets are [`Self::records`] plus `added`,
+    /// which may replace some of them. `owned` says which sets Portolan owns.
     pub async fn plan(
         &mut self,
         added: Vec<Desired>,
@@ -150,8 +151,8 @@ impl ZoneDraft {
         Ok(compared.await?.plan)
     }
 
-    /// Adds a write of a name's ownership in `owned` to `txn`. The transaction fails if the name's desired or owned
-    /// sets have changed since the draft was loaded.
+    /// Adds a write to `txn` that stores which record sets Portolan manages at `name`, according to `owned`. The
+    /// transaction fails if the name's desired or managed sets have changed since the draft was loaded.
     pub fn store_ownership(&self, txn: Txn, name: &DomainName, owned: &Ownership) -> Txn {
         let write = NameWrite {
             name: name.clone(),

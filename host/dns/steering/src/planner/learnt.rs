@@ -12,7 +12,8 @@ use portolan_steering_store::{
 };
 use portolan_types::now_ms;
 
-/// The attributes of a deleted name are kept for as long as the deletion can be reverted.
+/// How long the record attributes of a deleted DNS name are kept, in milliseconds. This is as long as the deletion can
+/// be reverted.
 const KEPT_MS: u64 = 90 * 86_400_000;
 
 /// The record attributes and effective TTLs that earlier reconcile rounds have stored for a part of a zone.
@@ -33,8 +34,8 @@ impl Learnt {
         })
     }
 
-    /// Gives records that are about to be created the provider-specific attributes that earlier records at their name
-    /// had. Also returns store writes that save the attributes just read from the provider. Commit those before
+    /// Copies provider-specific attributes to records that are about to be created, from earlier records with the same
+    /// name. Returns the store writes that save the attributes just read from the provider. Commit those writes before
     /// deleting any record.
     pub(super) fn carry(
         &self,
@@ -72,8 +73,8 @@ impl Learnt {
             .collect()
     }
 
-    /// Returns the store writes that update the saved TTL that clients really get for each service name from this
-    /// provider. Names whose TTL is unchanged get no write.
+    /// Portolan saves the TTL that clients really get from this provider for each service name. Returns the store
+    /// writes that update those saved TTLs. An unchanged TTL gets no write.
     pub(super) fn client_ttls(
         &self,
         services: &[Served],

@@ -17,13 +17,14 @@ use portolan_types::Revision;
 pub(crate) struct OwnershipIndex {
     pub(crate) owned: Ownership,
     written: HashMap<DomainName, Revision>,
-    /// The names whose records Portolan wrote through an earlier provider configuration of this zone, and has not yet
-    /// written through the current one.
+    /// The domain names whose records Portolan last wrote through an earlier DNS provider configuration of this zone,
+    /// not through the current one.
     inherited: BTreeSet<DomainName>,
 }
 
 impl OwnershipIndex {
-    /// Loads the ownership of a part of a zone at one provider from this member's local store.
+    /// Loads which record sets Portolan manages in a part of a zone at one DNS provider. Reads this member's local
+    /// store.
     pub(super) async fn load(
         store: &SteeringStore,
         copy: &ZoneCopy,
@@ -39,16 +40,16 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
-    /// Treats all record sets that Portolan owns as it treats those written through a zone's previous provider: once
-    /// they are no longer desired, they become unmanaged instead of being deleted. Otherwise their deletions would stay
-    /// pending in a zone that Portolan only watches.
+    /// Protects all record sets that Portolan owns from deletion, like the sets from a zone's previous provider. A set
+    /// that is no longer desired becomes unmanaged instead. This is for zones that Portolan only watches, where a
+    /// deletion would stay pending.
     pub(super) fn inherit_all(&mut self) {
         self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
     }
 
-    /// Record sets that were written through the zone's previous provider are normally protected from deletion. Returns
-    /// the exceptions: sets that a service or an operator-defined record still manages. Portolan may delete those, for
-    /// example when they are paused or their server is dead.
+    /// Returns the record sets that Portolan may delete although they were written through the zone's previous DNS
+    /// provider. Such sets are normally protected. A set is not protected if a service or an operator-defined record
+    /// still manages it. Portolan deletes it, for example, when it is paused or its server is dead.
     pub(super) fn still_declared(
         &self,
         desired: &[Desired],
@@ -60,9 +61,9 @@ impl OwnershipIndex {
         steered.filter(|it| it.leads_to_servers()).chain(fixed).cloned().collect()
     }
 
-    /// Keeps `plan` from deleting record sets that Portolan wrote through the zone's previous DNS provider, unless it
-    /// replaces them. They stay, unmanaged. The operator who removed that provider was told that its records stay, and
-    /// clients may depend on them.
+    /// Keeps `plan` from deleting record sets that Portolan wrote through the zone's previous DNS provider. Such a set
+    /// stays, unmanaged, unless the plan replaces it. The operator who removed that provider was told that its records
+    /// stay, and clients may depend on them.
     pub(super) fn spare_inherited(&self, plan: &mut Plan, declared: &BTreeSet<RecordKey>) {
         let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);

@@ -1,5 +1,5 @@
-//! Finds the CNAMEs that must be added so that a wildcard service keeps covering empty non-terminals. A DNS wildcard
-//! does not match a name without records once a name below it exists.
+//! Finds the CNAMEs that keep a wildcard service answering for empty non-terminals. These are names without records
+//! that have another name below them. A DNS wildcard does not match such names.
 
 use std::collections::BTreeSet;
 

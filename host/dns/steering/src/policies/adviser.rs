@@ -47,7 +47,7 @@ struct Question {
 struct Answer {
     advice: Arc<Advice>,
     outcome: Outcome,
-    /// When to repeat the call with the same input, after a failure that may be temporary.
+    /// When to call the steering policy again with the same input, after a failure that may be temporary.
     retry: Option<Instant>,
 }
 

@@ -1,6 +1,6 @@
-//! The demand and load figures that operators report for steering policies. They are stored apart from the service, so
-//! a report is one small write that does not revalidate the service, calls no provider, and stays out of the change
-//! history.
+//! The demand and load figures that operators report for steering policies. They are stored apart from the DNS
+//! service's document, so a report is one small write. It does not revalidate the service, call a provider, or enter
+//! the change history.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::until_settled;

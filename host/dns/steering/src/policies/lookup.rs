@@ -23,7 +23,8 @@ use crate::policies::adviser::Adviser;
 /// How long an API request waits for a policy plugin that is being compiled. This is shorter than the client's timeout.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(8);
 
-/// The steering policies on this member. Clones share all state except a plugin version that is being tried.
+/// The DNS steering policies (plugins) on this member. Clones share all state except `tried`, a candidate plugin
+/// version that is being validated.
 #[derive(Clone)]
 pub struct Policies {
     pub(crate) store: SteeringStore,
@@ -44,7 +45,7 @@ impl Policies {
         }
     }
 
-    /// Returns a copy that reads and writes the store through another member handle.
+    /// Returns a copy that accesses the replicated store through `member`, another handle to the local Raft member.
     #[must_use]
     pub(crate) fn through(&self, member: &Member) -> Self {
         Self { store: self.store.through(member), ..self.clone() }
@@ -81,8 +82,8 @@ impl Policies {
         self.advices.send_replace(Advices::default());
     }
 
-    /// Has a service's policy plugin validate its settings, unless plugin and settings are the same as in `before`. So
-    /// a missing plugin does not block other changes of the service.
+    /// Asks the service's steering policy plugin to validate its settings. Skips this if the plugin and the settings
+    /// are the same as in `before`. That way, a missing plugin does not block other changes to the service.
     ///
     /// # Errors
     /// If a field is invalid (the error names it), or the plugin is unavailable.

@@ -9,7 +9,7 @@ use portolan_steering_store::{
 };
 use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
-/// The warnings of a policy call, or why the call failed.
+/// The result of calling a DNS steering policy: its warnings, or why it failed.
 pub(crate) type Outcome = Result<Vec<Message>, Message>;
 
 /// The failure or the warnings of a service's policy. `None` if there are none.

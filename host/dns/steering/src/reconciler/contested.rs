@@ -11,7 +11,8 @@ use portolan_steering_store::Scope;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-/// After this many repairs, a record set counts as contested by another writer.
+/// Portolan restores a record set that another writer has changed. After this many such repairs, the set counts as
+/// contested: the other writer keeps changing it.
 const REPAIRS: u32 = 3;
 /// The repair count of a record set is reset after this long without a repair.
 const FORGOTTEN: Duration = Duration::from_secs(3_600);
@@ -26,12 +27,13 @@ struct Repairs {
     last: Instant,
     /// The minimum time between two repairs of a record set that another writer keeps changing.
     pause: Duration,
-    /// After this long without a repair, the other writer is assumed to have stopped.
+    /// Portolan restores record sets that another writer changes. If no such repair was needed for this long, the other
+    /// writer is assumed to have stopped.
     quiet: Duration,
     /// The data that Portolan last wrote to undo an outside change of the record set.
     ours: Option<RecordData>,
-    /// Whether a later read of the zone ever showed the record set exactly as Portolan had rewritten it. That proves
-    /// that the provider itself does not alter the data.
+    /// Whether a read of the zone has ever shown the record set exactly as Portolan had repaired it. If so, the
+    /// unwanted changes do not come from the DNS provider itself.
     has_held: bool,
 }
 
@@ -64,8 +66,8 @@ impl ContestedSets {
         self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
     }
 
-    /// Records which of Portolan's repairs have lasted: sets `has_held` on each record set that Portolan rewrote after
-    /// an outside change, if the latest read of the zone shows the set still as Portolan wrote it.
+    /// Records which of Portolan's repairs have lasted. A repair rewrites a record set that someone else has changed.
+    /// `has_held` is set if the latest read of the zone still shows the set as Portolan wrote it.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
         for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
             if let Some(repairs) = self.0.get_mut(&action.key)
@@ -76,9 +78,9 @@ impl ContestedSets {
         }
     }
 
-    /// Whether the need to restore this record set proves that another writer keeps changing it, and not just that the
-    /// provider normalises a TTL or a text. The set must have been restored often enough recently. In addition, either
-    /// an earlier restoration was read back intact, or the set points to a server that Portolan did not write.
+    /// Whether this repair of a record set proves that another writer keeps changing it. The provider might instead
+    /// just normalise a TTL or a text. So the set must have been repaired often enough recently. Also, either an
+    /// earlier repair was read back intact, or the set points to a server that Portolan did not write.
     pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
         let sets = action.before.as_ref().zip(action.after.as_ref());
         let leads_elsewhere = action.key.leads_to_servers()
@@ -89,8 +91,9 @@ impl ContestedSets {
         action.drift && repairs.is_some_and(|it| it.count + 1 >= REPAIRS)
     }
 
-    /// Returns a reason if this change must wait because another writer keeps changing the record set. Only a repeated
-    /// rewrite of the same data is delayed, and only while the set still gives clients some answer.
+    /// Returns a reason to delay this change, if another writer keeps overwriting the record set. A change is delayed
+    /// only if it restores the same data as Portolan's last repair. It is never delayed if the set gives clients no
+    /// answer.
     pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
         action.before.as_ref().filter(|set| set.data.values.iter().any(|it| it.enabled))?;
         let repairs =

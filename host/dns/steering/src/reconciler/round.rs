@@ -1,8 +1,9 @@
 //! One reconcile round of a zone: read the zone, plan, store the intent, make the changes, store the outcome.
 //!
-//! The order of the steps makes reconciliation safe. Before a change is sent to the provider, the intent to make it is
-//! stored, on condition that no document behind the plan has changed. Right before each call, this member confirms that
-//! it still leads. So whatever the outcome of the call, the next pass knows which record sets Portolan owns.
+//! The order of the steps makes reconciliation safe. The intent to make a change is stored before the change is sent to
+//! the provider. That write succeeds only if none of the plan's input documents has changed. Right before each call,
+//! this member confirms that it still leads. So whatever the outcome of the call, the next pass knows which record sets
+//! Portolan owns.
 
 mod outcome;
 mod part;

@@ -39,8 +39,8 @@ use crate::planner::{NodesUnknown, RESOURCE_STATES, is_below_wildcard};
 const WIND_UP: Duration = Duration::from_secs(5);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// If this many services move their lines to other sites at once, the scheduler waits for more such changes before it
-/// starts work: until a gap of `BURST_GAP`, and for at most `LONGEST_BURST`.
+/// The number of services failing over at once that counts as a burst. In a burst, the scheduler collects further
+/// changes before it starts work. It waits until none has come for `BURST_GAP`, and at most for `LONGEST_BURST`.
 const MANY_OWNERS: usize = 200;
 const BURST_GAP: Duration = Duration::from_millis(25);
 const LONGEST_BURST: Duration = Duration::from_millis(400);
@@ -68,7 +68,8 @@ pub(crate) struct Scheduler {
     /// not being reconciled right now.
     waiting: BTreeSet<(Instant, ZoneCopy)>,
     running: JoinSet<Finished>,
-    /// The zone copy and the abort handle of each running round, by task id.
+    /// The running reconciliation rounds, by task id. Each has the zone and DNS provider that it works on, and a handle
+    /// to abort it.
     rounds: HashMap<Id, (ZoneCopy, AbortHandle)>,
     /// The addresses of the cluster nodes that each service pointed to when it was last checked.
     followed: BTreeMap<ServiceName, Result<Vec<IpAddr>, NodesUnknown>>,
@@ -334,8 +335,8 @@ impl Scheduler {
         }
     }
 
-    /// After a cluster or a site resource has changed, finds the DNS services that point to its nodes and whose
-    /// addresses are now different. Schedules an update of their records with failover priority.
+    /// Handles a change of a cluster or a site resource. Some DNS services point to its nodes. If their addresses have
+    /// changed, this schedules an update of their records with failover priority.
     async fn follow_clusters(&mut self, key: Option<&str>) {
         for service in self.moved_clusters(key).await {
             self.service_due(service.as_str(), Priority::Failover);
@@ -394,7 +395,8 @@ impl Scheduler {
         }
     }
 
-    /// Returns the task of a zone copy, creating it if necessary, and makes it due at once.
+    /// Returns the reconcile task for one zone at one provider, and makes it due at once. Creates the task if
+    /// necessary.
     fn task(&mut self, copy: ZoneCopy) -> &mut ZoneTask {
         let now = Instant::now();
         let task = self.tasks.entry(copy.clone()).or_insert_with(|| {

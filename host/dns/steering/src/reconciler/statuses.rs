@@ -26,7 +26,8 @@ impl ZoneStatuses {
         Self { store: store.clone(), live: Arc::default() }
     }
 
-    /// The status of each copy of the zones with desired records, at one provider or at all, in the order of the zones.
+    /// Returns one status for each pair of zone and DNS provider, ordered by zone. Only zones with desired records are
+    /// included. If `provider` is set, other providers are left out.
     pub(crate) async fn each(
         &self,
         copies: &CopyIndex,

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Observation, RecordData, RecordKey, RecordSet};
 
-/// After this many writes in a row during which other record sets changed too, those changes are blamed on the DNS
-/// provider rather than on coincidence.
+/// Writing one record set should leave the others unchanged. If others change during this many writes in a row, the DNS
+/// provider is blamed, not coincidence.
 const NO_COINCIDENCE: u32 = 3;
 
 /// Detects changes in one zone that Portolan did not ask for. Detection is best effort: the state is only in memory, so
@@ -46,8 +46,8 @@ impl UnmanagedChanges {
         }
     }
 
-    /// Returns the record sets that have changed since the last write although Portolan did not ask for it. Each write
-    /// is compared only once.
+    /// Returns the record sets that changed at the DNS provider since Portolan's last write, but were not part of that
+    /// write. Only the first call after each write makes this comparison.
     pub(crate) fn compare(&mut self, now: &Observation) -> Vec<RecordKey> {
         let Some(LastWrite { before, asked }) = self.written.take() else {
             return vec![];
@@ -67,8 +67,8 @@ impl UnmanagedChanges {
         changed.into_iter().cloned().collect()
     }
 
-    /// How many consecutive writes were each followed by changes to record sets that Portolan had not asked to change.
-    /// `None` if that number is still low enough to be a coincidence.
+    /// Detects a DNS provider that changes record sets that Portolan did not ask it to change. Returns after how many
+    /// writes in a row this has happened. `None` if that could still be a coincidence.
     pub(crate) fn is_no_coincidence(&self) -> Option<u32> {
         (self.in_a_row >= NO_COINCIDENCE).then_some(self.in_a_row)
     }

@@ -24,8 +24,8 @@ struct Unmade {
 }
 
 impl WhatIf {
-    /// For part of a watch-only zone, compares the record changes that Portolan would make now with those that it would
-    /// have made at the previous check. Returns the texts of the events that report the differences.
+    /// Reports what Portolan would do in a zone that it only watches. Compares the record changes that it would make
+    /// now within `scope` with those of the previous check. Returns event texts that describe the differences.
     pub(crate) fn compare(
         &mut self,
         scope: &Scope,

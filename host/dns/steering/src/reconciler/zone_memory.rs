@@ -23,7 +23,7 @@ struct Attempts {
     /// The record data to be written. If it changes, the count of attempts starts again from zero.
     target: Option<RecordData>,
     attempts: u32,
-    /// How many of the attempts the provider reported as successful.
+    /// How many attempts to write this record set the DNS provider reported as successful.
     writes: u32,
     not_before: Instant,
     reason: Message,
@@ -92,8 +92,8 @@ impl ZoneMemory {
         self.whole.as_ref().filter(|it| it.record_sets >= LARGE)
     }
 
-    /// Decides what to read from the provider after a change at `names`: only these names if the zone is large and its
-    /// other records are already known, otherwise the whole zone.
+    /// Decides what to read from the DNS provider after the records at `names` have changed. If the zone is large and
+    /// its other records are known, reading these names is enough. Otherwise the whole zone is read.
     pub(crate) fn part(&self, names: BTreeSet<DomainName>) -> Scope {
         let is_little = self.large().is_some_and(|it| {
             let [remote, local] = SETS_PER_NAME;
@@ -106,8 +106,8 @@ impl ZoneMemory {
         }
     }
 
-    /// What the next reconcile round reads after a change at `names`. Even with constant changes, the whole zone is
-    /// read from time to time.
+    /// Chooses how much of the zone the reconciler reads next, after the records at the domain names `names` changed.
+    /// Even with constant changes, the whole zone is read from time to time.
     pub(crate) fn next(&self, names: BTreeSet<DomainName>, least: Duration) -> Scope {
         let is_overdue = |it: &FullRead| it.began.elapsed() > 2 * self.interval(least);
         match self.whole.as_ref().is_some_and(is_overdue) {
@@ -133,9 +133,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Updates the interval between zone reads that the status shows: the planned interval plus `waited`, the time by
-    /// which the last periodic read was delayed. Small differences are ignored, because every change of the status
-    /// causes a write to the store.
+    /// Updates the zone's read interval in its status. The value is the planned interval plus `waited`, the delay of
+    /// the last periodic read. Small differences are ignored, because every status change costs a write to the store.
     pub(crate) fn read_after(&mut self, least: Duration, waited: Duration) {
         let interval = self.interval(least) + Duration::from_secs(waited.as_secs());
         let ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
@@ -199,8 +198,8 @@ impl ZoneMemory {
     /// write did not include them.
     ///
     /// # Errors
-    /// If unrequested changes have followed Portolan's writes too often to be a coincidence. Each further occurrence
-    /// lengthens the pause until the next write.
+    /// Fails if such side effects have happened too often to be a coincidence. Each further one lengthens the pause
+    /// before the next write to the zone.
     pub(crate) fn find_unmanaged_changes(
         &mut self,
         observed: &Observation,
@@ -212,9 +211,9 @@ impl ZoneMemory {
         let zone = &self.status.zone;
         tracing::warn!(%zone, count = changed.len(), key = %first, "more has changed than was asked for");
         if let Some(times) = self.unmanaged.is_no_coincidence() {
-            // On each of the last `times` writes, record sets also changed that Portolan did not ask to change. Raise
-            // the zone's failure count to `times`, so that the backoff grows even though the reconciliations between
-            // those writes succeeded.
+            // Each of the last `times` writes also changed record sets that Portolan did not ask to change. Raise the
+            // zone's failure count to `times`. The backoff then grows, although the reconcile rounds between those
+            // writes succeeded.
             self.failures = self.failures.max(times);
             return Err(SteeringError::Unavailable(message!(
                 "dns-times-row-more-changed-zone",
@@ -234,8 +233,8 @@ impl ZoneMemory {
 
     /// Splits a zone's planned record changes into those to send now and those that must wait before a retry. Forgets
     /// earlier attempts at changes that are no longer planned. A deletion waits while another change at the same name
-    /// waits, because that change may create the replacement record. A change that undoes somebody else's edit, and for
-    /// which `is_urgent` is true, is delayed only if its last attempt failed.
+    /// waits, because that change may create the replacement record. `is_urgent` applies to changes that undo somebody
+    /// else's edit: an urgent one waits only if its last attempt failed.
     pub(crate) fn sort(
         &mut self,
         scope: &Scope,
@@ -289,7 +288,8 @@ impl ZoneMemory {
     /// Records that the provider accepted a change. If a later read shows other data, because the provider altered it
     /// or another writer undid it, the change is sent again. The first resend is immediate, and later ones back off.
     pub(crate) fn made(&mut self, action: &Action, options: &SteeringOptions, now: Instant) {
-        // The embedded DNS server stores exactly what it is given, so there is nothing to track.
+        // Changes are tracked in case a DNS provider does not keep them. The embedded DNS server stores exactly what it
+        // is given, so it needs no tracking.
         if self.whole.as_ref().is_some_and(|it| !it.is_remote) {
             self.tried.remove(&action.key);
             return;

@@ -17,12 +17,12 @@ pub(crate) struct LocalState {
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The ISP lines that this member allows the leader to move to another site. A line is listed only if this member
-    /// has a quorum, does not still hold or claim the line from a time without a quorum, has no DNS write in flight,
-    /// and has no takeover left to report to the group.
+    /// The ISP lines that this member allows the leader to move to another site. It is empty unless this member has a
+    /// quorum, no DNS write in flight, and no takeover left to report to the group. It leaves out lines that this
+    /// member took over or asked for without a quorum, and has not released.
     pub(crate) free: BTreeSet<LineKey>,
-    /// The ISP lines that no site has taken over, or announced that it wants to take over, during a loss of quorum.
-    /// This member knows that from the TXT records that the sites publish in the zone.
+    /// The ISP lines that no site has taken over during a loss of quorum, and that no site has asked to take over. This
+    /// member learns that from the TXT records that the sites publish in the zone.
     pub(crate) clear: BTreeSet<LineKey>,
     pub(crate) status: SurvivorStatus,
     pub(crate) error: Option<Message>,

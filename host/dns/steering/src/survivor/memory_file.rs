@@ -22,8 +22,8 @@ impl MemoryFile {
         Self(data.join(FOLDER).join(format!("{name}.json")))
     }
 
-    /// Reads the state that was written last. An unreadable file counts as lost; the state is then recovered from the
-    /// zone.
+    /// Reads the last saved state of DNS failover without a quorum. An unreadable file counts as lost, and the state is
+    /// then recovered from the zone's records.
     pub(super) fn read(&self) -> Memory {
         let text = match fs::read(&self.0) {
             Ok(text) => text,

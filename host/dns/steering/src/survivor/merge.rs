@@ -52,7 +52,8 @@ fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<Message> {
     }
 }
 
-/// Adds what sites did without a quorum to the group's history, and retries until that succeeds.
+/// Records in the store the DNS failover actions that sites took while the Raft group had no quorum. Retries until that
+/// succeeds.
 pub(super) async fn merge_actions(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -121,8 +122,8 @@ async fn try_to_merge(
     Ok(())
 }
 
-/// The entry in the zone's history for a failover action that a site took without a quorum, if it changed a record.
-/// `None` for other actions.
+/// Builds the entry in the zone's history for an action that a site took while the Raft group had no quorum. `None` if
+/// the action did not change a DNS record.
 fn entry(by: MemberId, action: &SurvivorAction, plan: &SurvivorPlan) -> Option<HistoryEntry> {
     let SurvivorActionKind::Pointed { from } = &action.what else {
         return None;

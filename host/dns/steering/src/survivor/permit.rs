@@ -1,6 +1,6 @@
-//! Coordinates the leader with survivor mode, in which sites fail over ISP lines by themselves while they have no
-//! quorum. Before the leader moves such a line, it asks the members whether a site that is cut off from the group has
-//! taken the line over.
+//! Coordinates the leader with survivor mode. In that mode, sites without a Raft quorum fail over ISP lines by
+//! themselves. So a site that is cut off may already have taken over a line. The leader asks the members about this
+//! before it moves the line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,8 +25,8 @@ const LINES: &str = "steering/survivor-lines";
 /// A member's report on which ISP lines of a zone the leader may move to another site.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct FreeLines {
-    /// The ISP lines that this member lets the leader move, because its site has neither taken them over nor claimed
-    /// them during a loss of quorum.
+    /// The ISP lines that this member allows the leader to move between sites. This member's site has neither taken
+    /// them over nor asked to take them over during a loss of quorum.
     free: BTreeSet<LineKey>,
     /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that the
     /// member has read from the zone.
@@ -38,8 +38,8 @@ struct FreeLines {
 pub(crate) struct MovePermit {
     /// The record sets that must not change, each with the reason.
     pub(crate) pinned: BTreeMap<RecordKey, Message>,
-    /// When the leader's permission to move ISP lines between sites expires and must be requested again. `None` if no
-    /// line of the zone can fail over without a quorum.
+    /// The leader needs this member's permission to move ISP lines between sites. This is when the permission expires
+    /// and must be requested again. `None` if no line of the zone can fail over without a quorum.
     pub(crate) until: Option<Instant>,
 }
 
@@ -51,8 +51,8 @@ impl MovePermit {
 }
 
 impl SurvivorSupervisor {
-    /// Registers the handler that tells the leader which ISP lines it may move to another site without conflicting with
-    /// a site that took them over during a loss of quorum.
+    /// Registers the handler that tells the leader which ISP lines it may move to another site. A site may have taken
+    /// over lines during a loss of quorum, and the leader must not conflict with it.
     pub(super) fn answer_leader(self: &Arc<Self>) {
         peers::answer(&self.store.member, self, LINES, |supervisor, zone| {
             let zone = ZoneName::parse(str::from_utf8(zone).ok()?).ok()?;
@@ -60,8 +60,8 @@ impl SurvivorSupervisor {
         });
     }
 
-    /// Reports which of a zone's ISP lines the leader may move without fighting a site that took them over during a
-    /// loss of quorum. `None` if this member has no recent information on the zone.
+    /// Reports which of a zone's ISP lines the leader may move. A site may have taken lines over while it had no
+    /// quorum, and the leader must not fight it for those. `None` if this member has no recent information on the zone.
     fn free_lines(&self, zone: &ZoneName) -> Option<FreeLines> {
         let zones = self.zones.lock();
         let state = zones.get(zone)?;
@@ -93,10 +93,9 @@ impl SurvivorSupervisor {
     }
 }
 
-/// Returns the record sets that the leader must not change, because a site may have taken over their ISP line while
-/// there was no quorum. A line may move only if every member that answered reports that it has not taken the line over.
-/// If some member did not answer, at least one that did must also confirm from the sites' TXT records that no site
-/// claims the line.
+/// Returns the record sets that the leader must not change. A site may have taken over their ISP line while there was
+/// no quorum. A line may move only if no answering member has taken it over. If some member did not answer, more proof
+/// is needed. An answering member must then see in the sites' heartbeat TXT records that no site claims the line.
 fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);

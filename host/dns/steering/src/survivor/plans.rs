@@ -19,11 +19,11 @@ pub struct SurvivorPlan {
     /// How often sites without a quorum renew their heartbeat TXT records: the longest such interval among the zone's
     /// services. Milliseconds.
     pub interval_ms: u64,
-    /// The store revision of the last change to the documents that this configuration for failover without a quorum is
-    /// derived from.
+    /// The store revision at which the source documents of this configuration last changed. The configuration governs
+    /// DNS failover without a quorum.
     pub(crate) revision: u64,
-    /// Sites give a sequence number to each DNS failover action that they take while the Raft group has no quorum. This
-    /// is the highest such number that the group has already merged into its history.
+    /// The highest sequence number among the sites' DNS failover actions that the Raft group has already added to its
+    /// history. Sites number each action that they take while the group has no quorum.
     pub(crate) floor: u64,
     /// One rule for each ISP line that can fail over without a quorum. It names the line's home site and the sites that
     /// may take it over, in order.
@@ -40,7 +40,8 @@ pub struct SurvivorPlan {
     pub(crate) left_out: Vec<String>,
 }
 
-/// Builds the configuration for failover without a quorum for each zone in which a service enables it.
+/// Builds each zone's configuration for survivor mode, in which sites fail over DNS records without a Raft quorum.
+/// Skips zones in which no service enables that mode.
 pub(crate) fn plans(snapshot: &SteeringSnapshot) -> BTreeMap<ZoneName, SurvivorPlan> {
     let zones: BTreeSet<&ZoneName> =
         in_survivor_mode(snapshot).map(|(stored, _)| &stored.document.zone).collect();
@@ -143,14 +144,14 @@ impl SurvivorPlan {
         sites.filter_map(|site| self.members.get(site).copied()).collect()
     }
 
-    /// Whether a site serves an ISP line as long as all sites are up.
+    /// Whether `site` is the regular site of this ISP line: the one that serves it while all sites are up.
     pub(crate) fn is_home(&self, line: &LineKey, site: &SiteName) -> bool {
         let rule = self.rules.iter().find(|rule| rule.key == *line);
         rule.is_some_and(|rule| rule.home == *site)
     }
 
-    /// Finds the site that a record points to: the site that has all of its addresses, and the fewest others. A record
-    /// may lack the site's dead addresses.
+    /// Finds the site that a DNS record set points to. The site must have all addresses in `contents`. It may have
+    /// more, because the set can omit dead addresses. If several sites match, the one with the fewest addresses wins.
     pub(crate) fn site_at(&self, family: Family, contents: &BTreeSet<String>) -> Option<&SiteName> {
         let known = self.addresses.iter().filter(|((_, of), addresses)| {
             *of == family && !contents.is_empty() && contents.is_subset(addresses)

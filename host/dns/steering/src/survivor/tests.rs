@@ -127,8 +127,8 @@ fn line_that_no_other_site_can_take_over_gets_no_rule() {
     assert_eq!(plan(&without), None);
 }
 
-/// Builds a test record of a takeover of the plan's first ISP line without a quorum. The standby site takes it from the
-/// home site, or the reverse if `by_its_home` is set.
+/// Builds a test record that says a site took over an ISP line while there was no quorum. The line is the first in
+/// `plan`. Its first fallback site takes it from its home site, or the reverse if `by_its_home` is set.
 fn took(plan: &SurvivorPlan, seq: u64, by_its_home: bool) -> SurvivorAction {
     let rule = &plan.rules[0];
     let (home, taker) = (rule.home.clone(), rule.takers[0].clone());

@@ -137,8 +137,8 @@ impl ZoneClient {
         self.send(&calls, &[change], not_after_ms, || true).await
     }
 
-    /// Points the records of ISP lines to this member's site, provided that each line's record still points to the site
-    /// given in `lines`.
+    /// Points the DNS records of these ISP lines to this member's site. `lines` gives the site that each line's record
+    /// is expected to point to now. A record is changed only if it still does.
     pub(super) async fn point(
         &self,
         reading: &CurrentPlans,
@@ -191,8 +191,9 @@ impl ZoneClient {
         Some(with_values(&before.key, Some(before), ttl, values))
     }
 
-    /// Waits for the rate limit and sends the changes to the provider. Sends nothing if, after the wait, the deadline
-    /// `not_after_ms` has passed or the caller's precondition `still` (such as "the quorum is still lost") is false.
+    /// Waits for the rate limit, then sends the record changes to the DNS provider. Sends nothing if the deadline
+    /// `not_after_ms` has passed by then, or if `still` returns false. `still` is the caller's precondition, such as
+    /// "the quorum is still lost".
     async fn send(
         &self,
         calls: &ProviderCalls,

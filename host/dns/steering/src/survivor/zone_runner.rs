@@ -22,8 +22,8 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use super::zone_client::{CurrentPlans, ZoneClient};
 
-/// The sites' heartbeat interval divided by this number gives [`Timing::flight`]: the longest time that a provider call
-/// is assumed to need to take effect during failover without a quorum.
+/// During DNS failover without a quorum, a call to the DNS provider is assumed to take effect within
+/// [`Timing::flight`]. That time is the sites' heartbeat interval divided by this number.
 const FLIGHTS: u32 = 8;
 /// The delay before retrying, if a zone's configuration for failover without a quorum could not be built.
 const RETRY: Duration = Duration::from_secs(5);
@@ -286,8 +286,8 @@ impl ZoneRunner {
         self.publish(state);
     }
 
-    /// Publishes why DNS failover without a Raft quorum could not start for the zone. This member then cannot have
-    /// moved any ISP line to its own site, so it has no reason to block the failovers that the leader makes.
+    /// Publishes why DNS failover without a Raft quorum could not start for the zone. In that state, this member cannot
+    /// have moved any ISP line to its own site. So it need not block the leader's failovers.
     fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
         tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;

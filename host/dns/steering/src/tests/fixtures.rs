@@ -137,8 +137,8 @@ impl Rig {
         );
     }
 
-    /// Starts a new leader's steering on the same store, with a backoff so long that failed changes are not retried
-    /// during the test.
+    /// Simulates a change of leader by starting a new DNS steering on the same store. Its backoff is so long that
+    /// failed changes are not retried during the test.
     pub(crate) fn succeed_and_never_retry(&mut self) {
         let never = SteeringOptions { backoff_min_ms: 60_000, ..options() };
         (self.steering, self.registry) =
@@ -163,8 +163,8 @@ impl Rig {
             } else if !seen.contains(&status.last_reconcile_ms) {
                 seen.push(status.last_reconcile_ms);
             }
-            // Wait until the time of the last reconciliation has had three different values. The first two passes may
-            // have begun before the zone was in sync; the third cannot have.
+            // Wait until `last_reconcile_ms` has shown three different values, one for each reconciliation pass. The
+            // first two passes may have begun before the zone was in sync. The third began after that.
             if seen.len() == 3 {
                 return status;
             }

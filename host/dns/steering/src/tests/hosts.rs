@@ -1,4 +1,5 @@
-//! The documents of a site that is a host name, as feature level 2 writes them. Every later release must read them.
+//! Tests the stored documents of a site that has a host name as its address. Feature level 2 introduced their format,
+//! and every later release must read it.
 
 use portolan_consensus::documents::{decode, encode};
 use portolan_lines::Site;

@@ -334,7 +334,7 @@ async fn a_service_follows_the_nodes_of_a_cluster() {
     stage.rig.member.txn(txn).await.unwrap();
     eventually("the record follows", || at("192.0.2.2")).await;
 
-    // If nothing is known about a cluster's nodes, the record stays.
+    // If nothing is known about a database cluster's nodes, the DNS record keeps its last addresses.
     clusters.are_at(&[]);
     let txn = Txn::new().put(Space::Shards, "cluster/ns/cart", "changed again");
     stage.rig.member.txn(txn).await.unwrap();

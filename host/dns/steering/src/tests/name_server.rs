@@ -60,7 +60,8 @@ impl TwinServer {
         }
     }
 
-    /// Answers from the nearest enclosing line that has addresses of the family, or a CNAME.
+    /// Builds the fake name server's reply for a client on the ISP line `line`. Tries that line and then its parent
+    /// lines, until one has a CNAME or addresses of the IP `family`.
     fn reply(&self, name: &DomainName, family: Family, line: &str) -> Reply {
         let mut keys = LineCode::parse(line).unwrap().lineage().flat_map(|line| {
             let addresses = record_key(name, family, &line);

@@ -47,8 +47,9 @@ const AT_ONCE: usize = 8;
 /// How long the test's invariant must hold without a break. The daemon reacts to an event within this time.
 const QUIET: Duration = Duration::from_millis(700);
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The test accepts a DNS answer that points to a dead address only while Portolan reports a problem of one of these
-/// kinds. `site-down` and `zone-failing` are not enough, because they do not say what clients get.
+/// The kinds of problem report that excuse a DNS answer with a dead address. The test accepts such an answer only while
+/// Portolan reports one of them. `site-down` and `zone-failing` do not count, because they do not say what answers
+/// clients get.
 const EXPLAINING: [&str; 2] = ["wrong-answer", "service-unserved"];
 
 /// The addresses that do not respond.

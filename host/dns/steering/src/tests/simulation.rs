@@ -1,9 +1,10 @@
 //! A simulation of random site failures with the in-memory provider, for three, five and nine sites.
 //!
 //! One seed is one run. `PORTOLAN_SEED=7` runs that seed alone, and `PORTOLAN_SEEDS=1000` runs that many. The daemon's
-//! real code makes the decisions while site health changes, leaders die in the middle of a change, and provider calls
-//! fail, lose their answer, or take effect only in part. Every read of the zone checks that no line has moved more than
-//! once since the last health change, that no record set has disappeared, and that unmanaged record sets are unchanged.
+//! real code makes the decisions. Meanwhile, site health changes and leaders die in the middle of a change. Provider
+//! calls fail, lose their answer, or take effect only in part. Every read of the zone checks three invariants. No ISP
+//! line has moved more than once since the last health change. No record set has disappeared. Unmanaged record sets are
+//! unchanged.
 //!
 //! To prove that the simulation can fail, it also runs the failover rule of CocoaSyncer, an earlier DNS failover
 //! daemon. That rule must break the invariants.
@@ -33,9 +34,10 @@ const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 /// Which rule assigns lines to sites in a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// Portolan's rule: the Raft group makes one decision on which site serves each ISP line.
+    /// Portolan's way of failing over: the Raft group decides centrally which site serves each ISP line.
     Group,
-    /// CocoaSyncer's rule: every live site decides by itself, and takes over the lines of all dead sites.
+    /// The rule of CocoaSyncer, an earlier DNS failover tool. Every live site decides by itself, and takes over the ISP
+    /// lines of all dead sites.
     Reference,
 }
 
@@ -43,7 +45,7 @@ enum Rule {
 /// changed.
 type Passed = BTreeMap<RecordKey, Vec<String>>;
 
-/// The health of the sites.
+/// The simulated health of each site, which the test changes at random.
 struct Weather(BTreeMap<SiteCode, Health>);
 
 impl HealthView for Weather {
@@ -70,8 +72,8 @@ struct Run {
     /// The record sets that have existed at the provider during this run. The test fails if one of them disappears.
     stood: BTreeSet<RecordKey>,
     passed: Passed,
-    /// Which sites served each line in the last reconciliation, if it had nothing to change. Another one with the same
-    /// assignment can be skipped.
+    /// Which sites served each ISP line in the last simulated reconciliation, if that changed nothing. While this
+    /// assignment stays the same, further reconciliations can be skipped.
     settled: Option<Owners>,
     now_ms: u64,
 }
@@ -125,7 +127,7 @@ impl Run {
         }
     }
 
-    /// Changes the health of one site, or of all.
+    /// Randomly changes the simulated health of one site, or of all sites.
     fn change_weather(&mut self) {
         let any = |random: &mut StdRng| match random.random_range(0..10) {
             0..4 => Health::Up,
@@ -237,8 +239,8 @@ impl Run {
         let mut due: Vec<Action> = plan.changes().cloned().collect();
         self.settled = due.is_empty().then(|| owners.clone());
         if self.rule == Rule::Reference {
-            // Under CocoaSyncer's failover rule, a site only writes the lines that it takes over, and never deletes a
-            // record.
+            // This rule imitates CocoaSyncer, an earlier DNS failover tool. There, a site only writes the ISP lines
+            // that it takes over, and never deletes a record.
             due.retain(|action| action.kind != ActionKind::Delete);
         }
         for action in &due {
@@ -289,8 +291,8 @@ impl Run {
         Ok(())
     }
 
-    /// Clears each ISP line's history of addresses, except for the current one. Called when a site's health changes,
-    /// because the test limits the moves per health change.
+    /// Forgets the earlier addresses of each ISP line, and keeps only the current one. The test limits how often a line
+    /// may move per change of a site's health, so this is called at each such change.
     fn forget_what_passed(&mut self) {
         for passed in self.passed.values_mut() {
             passed.drain(..passed.len().saturating_sub(1));

@@ -18,7 +18,8 @@ use crate::Steering;
 /// How many of the DNS names that a failover has changed are queried to verify it. The sample is spread evenly, and
 /// includes the last name.
 const SAMPLE: usize = 20;
-/// The pause between two checks is the elapsed time divided by this, clamped to `PAUSES`.
+/// Sets how often name servers are queried after a failover. The pause between two checks is the time waited so far
+/// divided by this number, clamped to `PAUSES`.
 const PRECISION: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 /// After this long, a failover counts as visible in DNS answers even if some of its names still get wrong answers.
@@ -36,8 +37,8 @@ pub struct Answered {
     pub except: BTreeSet<DomainName>,
 }
 
-/// Describes a failover whose effect on DNS answers is awaited: the domain names to query (a sample of those that
-/// moved), its store revision, and when it was noticed.
+/// A failover that is waiting to show up in DNS answers. It holds a sample of the moved domain names to query, the
+/// failover's store revision, and the time when it was noticed.
 struct Moved<'a> {
     sample: &'a BTreeSet<DomainName>,
     revision: Revision,
@@ -45,8 +46,8 @@ struct Moved<'a> {
 }
 
 impl Steering {
-    /// Waits until all providers of a zone answer these service names as desired. `revision` is the store revision at
-    /// which their lines moved.
+    /// Waits until all DNS providers of a zone give the desired answers for these service names. `revision` is the
+    /// store revision at which the services' ISP lines moved to other sites.
     pub async fn until_answered(
         &self,
         zone: &ZoneName,
@@ -119,8 +120,8 @@ impl Steering {
         }
     }
 
-    /// Whether the record changes of the failover `moved` have reached this provider. That is the case once a later
-    /// reconciliation has left the zone in sync.
+    /// Whether the record changes of the failover `moved` have reached the DNS provider in `active`. They have once the
+    /// reconciler has run after the failover and left the zone in sync.
     async fn has_sent(
         &self,
         active: &ActiveCopy,

@@ -26,10 +26,10 @@ pub fn holds_addresses(key: &RecordKey) -> bool {
 }
 
 impl ZoneVerifier {
-    /// Waits until one provider of a zone serves the desired records for these service names, and returns how long
-    /// clients may still get cached older answers. If no name server can be queried, the records in the provider's API
-    /// count. It tries once even after `deadline`. With `force`, record sets whose change was refused may stay as they
-    /// are.
+    /// Waits until one DNS provider of a zone serves the desired records for `names`. Returns how long clients may
+    /// still get older answers from caches. If no name server can be queried, the provider's API is checked instead.
+    /// One attempt is made even if `deadline` has passed. With `force`, record sets whose change was refused may stay
+    /// as they are.
     ///
     /// # Errors
     /// [`SteeringError::Unavailable`], which says what is still unconfirmed, or any error of the provider.

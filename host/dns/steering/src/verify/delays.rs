@@ -23,9 +23,9 @@ use crate::planner::Survey;
 /// While measuring how long a record change takes to appear, the name servers are polled repeatedly. The shortest
 /// polling interval is the setting `verify.grace_ms` divided by this number.
 const GRACE_PARTS: u32 = 200;
-/// Sets the precision of measured DNS propagation delays. The polling interval is the time since the record change
-/// divided by this number. A new measurement is stored only if it differs from the stored one by more than the same
-/// fraction.
+/// Sets the precision of measured DNS propagation delays to one part in this number. The name servers are polled at
+/// that fraction of the time since the record change. A new measurement is stored only if it differs from the stored
+/// one by more than that fraction.
 const PRECISION: u32 = 4;
 /// The longest DNS propagation delay that is measured. If a record change takes longer to appear, verification reports
 /// a wrong answer.
@@ -50,8 +50,9 @@ pub(super) struct Samples {
 }
 
 impl Samples {
-    /// Picks one of the record changes in `made`, to measure how long it takes to appear at the name servers. Only
-    /// changes at the service names in `names` qualify. Does nothing if a measurement for this provider is under way.
+    /// Picks one of the record changes in `made`, to measure how long it takes to reach the name servers. The change
+    /// must be at one of `names`, the domain names of services. Does nothing if a measurement for this provider is
+    /// under way.
     pub(super) fn offer<'a>(
         &self,
         survey: &Survey,

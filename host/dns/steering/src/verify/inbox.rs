@@ -19,8 +19,8 @@ use crate::planner::Survey;
 #[derive(Default)]
 pub(crate) struct Inboxes {
     zones: Mutex<HashMap<ZoneCopy, Arc<Inbox>>>,
-    /// The zones that still need a verification task. The reconciler has already supplied the DNS answers to expect for
-    /// them.
+    /// The zones whose task for verifying DNS answers has not been started yet. The reconciler has already supplied
+    /// their expected answers.
     unwatched: Mutex<Vec<(ZoneCopy, Arc<Inbox>)>>,
     added: Notify,
     /// The names that get wrong answers although the provider had the right records when it was last read.
@@ -39,15 +39,15 @@ pub(crate) struct Inbox {
 /// The answers that the service names of a zone are expected to get, and how current that knowledge is.
 #[derive(Default)]
 pub(super) struct ZoneExpectations {
-    /// Whether any reconcile round has ended, successfully or not.
+    /// Whether the leader has finished at least one attempt to sync this zone with its provider, successfully or not.
     pub(super) is_tried: bool,
     /// Whether the last reconcile round failed.
     pub(super) is_failing: bool,
     /// Whether `names` has all service names of the zone.
     pub(super) is_whole: bool,
     pub(super) names: BTreeMap<DomainName, Expected>,
-    /// The names whose desired records may have changed since the reconciler last read them, each with the time of the
-    /// change. The reconciler may still be waiting for the provider.
+    /// The DNS names whose desired records may have changed, each with the time of the change. The reconciler has not
+    /// read these changes yet. It may still be waiting for the provider.
     pub(super) unread: HashMap<DomainName, Instant>,
     /// The changed names that are not scheduled for verification yet, each with whether it is urgent.
     pub(super) changed: HashMap<DomainName, bool>,
@@ -79,13 +79,14 @@ impl Inboxes {
         inbox.map(|it| read(&it.known.lock())).unwrap_or_default()
     }
 
-    /// Waits until some zones have expected answers but no task that verifies them, and returns those zones' inboxes.
+    /// Waits for zones whose DNS answers no task verifies yet. Returns each such zone with its inbox, which holds the
+    /// answers that are expected.
     pub(super) async fn unwatched(&self) -> Vec<(ZoneCopy, Arc<Inbox>)> {
         self.added.notified().await;
         std::mem::take(&mut self.unwatched.lock())
     }
 
-    /// Removes the expected DNS answers for a zone at a provider that has left the zone.
+    /// Forgets the expected DNS answers for a zone at one provider, once that provider no longer serves the zone.
     pub(super) fn remove(&self, copy: &ZoneCopy) {
         self.zones.lock().remove(copy);
     }
@@ -148,14 +149,14 @@ impl Inboxes {
     ) {
         let (copy, is_whole) = (&survey.copy, *scope == Scope::Zone);
         if !survey.is_verified {
-            // Verification is disabled. Clear the expected answers, so that a verification task that is still running
-            // forgets the zone and withdraws its findings.
+            // Checking the name servers' answers is disabled for this zone. Clear the expected answers. A check task
+            // that is still running then forgets the zone and withdraws the problems that it reported.
             return self.reset(copy);
         }
         let mut read = expected(survey, made.clone());
         self.samples.offer(survey, began, &read, made);
-        // In a zone without services, verify the apex instead, to detect that no member answers for the zone or that
-        // resolvers reject it.
+        // The zone has no services whose DNS answers could be verified, so query its apex instead. That detects when no
+        // member answers for the zone, or when resolvers reject the zone.
         if is_whole && read.is_empty() && survey.has_records {
             let apex = DomainName::apex(&copy.zone);
             read.insert(apex.clone(), Expected::nothing_at(apex));
@@ -192,8 +193,8 @@ impl Inboxes {
     }
 }
 
-/// For each service name in `survey`, returns the desired DNS answers and the records that the provider should now
-/// hold. `made` lists the record changes sent since the survey read the zone.
+/// For each service's DNS name in `survey` (a read of the zone), returns the desired answers and the records that the
+/// provider should now hold. `made` lists the record changes sent since that read.
 pub(super) fn expected<'a>(
     survey: &Survey,
     made: impl Iterator<Item = &'a Action>,

@@ -1,5 +1,6 @@
-//! The NS records of a zone with several providers list the name servers of all of them, without saying which belongs
-//! to which. So the verification of one provider also accepts the answers that another provider would rightly give.
+//! Verifies DNS answers for a zone that has several providers. Its NS records list all their name servers, without
+//! saying which server belongs to which provider. So the check of one provider also accepts an answer that is correct
+//! for another.
 
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy};
 use portolan_verify::{Expected, Servers};
@@ -16,8 +17,9 @@ pub(super) fn accept_any_line(servers: &mut Servers) {
 }
 
 impl ZoneVerifier {
-    /// Adds to `expected` the records that this provider cannot hold because it lacks their ISP line or weights. Name
-    /// servers found through NS records may belong to another provider of the zone, which rightly serves those records.
+    /// Makes verification also accept records that this provider cannot store, because it lacks their ISP line or
+    /// weights. They are added to `expected`. A name server from the NS records may belong to another provider of the
+    /// zone, and is right to serve them.
     pub(super) async fn accept_unheld(
         &self,
         copy: &ZoneCopy,

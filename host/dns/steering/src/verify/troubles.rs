@@ -28,8 +28,8 @@ pub(crate) async fn verification_troubles(
     Ok(open)
 }
 
-/// The problems with the name servers' answers for a zone at one provider: one for each listed name with wrong answers,
-/// one for the remaining wrong names, and one for all names that are not verified.
+/// Lists the problems with the name servers' answers for a zone at one provider. Each name in `findings.listed` with
+/// wrong answers gets its own problem. The other wrong names share one, and all unverified names share another.
 fn of_copy(active: &ActiveCopy, findings: &Findings) -> Vec<Trouble> {
     let (zone, at) = (&active.copy.zone, active.at());
     let mut open = Vec::new();

@@ -23,8 +23,8 @@ use crate::connections::CopyBinding;
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// After a change, the name servers are first queried after this fraction (1/N) of the time that the change may take to
-/// appear. The delay keeps verification from competing with the reconciler.
+/// The first check of the name servers after a DNS change waits for a fraction of the expected propagation time. This
+/// is the divisor. The wait keeps verification from competing with the reconciler.
 const FIRST_CHECK: u32 = 10;
 
 /// Verifies all zones as long as this member leads.
@@ -58,10 +58,11 @@ struct ZoneWatch {
     inbox: Arc<Inbox>,
     interval: Duration,
     schedule: Schedule,
-    /// The revision of the provider's configuration that the verification schedule is for, the provider's propagation
-    /// time, and whether the provider is `local`.
+    /// The DNS provider's configuration on which `schedule` is based. The tuple is (revision of that configuration,
+    /// time that a change takes to propagate, whether the provider is the embedded server `local`).
     binding: Option<(Revision, Duration, bool)>,
-    /// The zone's name servers, when they were looked up, and whether the zone had services then.
+    /// The cached lookup of the zone's name servers: the servers, the time of the lookup, and whether the zone had
+    /// services at that time.
     servers: Option<(Arc<Servers>, Instant, bool)>,
     /// The names with wrong answers for which a reconcile round was already requested. One request is enough while a
     /// name stays wrong.
@@ -258,8 +259,8 @@ impl ZoneWatch {
         }
         let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
-        // To find which Portolan members serve the zone, look only at the name servers in the provider's configuration.
-        // The servers found through NS records are the same members under their public addresses, so skip them.
+        // Find the Portolan members that serve the zone from the name servers in the provider's configuration. Skip the
+        // servers found through NS records: they are the same members under their public addresses.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);
         let members = named.map(|server| match server.endpoint {
             Endpoint::Member(id) => Some(id),

@@ -12,7 +12,7 @@ pub(crate) const GRACE: u64 = 14 * INTERVAL;
 
 pub(crate) struct InvariantChecker {
     failure: Option<String>,
-    /// The site that had the exclusive right to serve each line at the last check.
+    /// For each ISP line, the site that had the exclusive right to serve it when the invariants were last checked.
     holder: Vec<Option<usize>>,
     /// For each DNS line, the last time at which some site had the exclusive right to serve it.
     held: Vec<Option<u64>>,
@@ -145,8 +145,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a takeover of a DNS line was justified: the site `taker` must not have been able to see that `home`,
-    /// the line's usual site, was alive.
+    /// Checks that the site `taker` was right to take over a DNS line from `home`, the line's usual site. It was wrong
+    /// if `taker` could have seen that `home` was alive.
     #[allow(clippy::too_many_arguments, reason = "a snapshot of the world")]
     fn check_taking(
         &mut self,
@@ -165,9 +165,9 @@ impl InvariantChecker {
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();
-        // A site has taken over a DNS line. Fail if, when that site last read the zone, the line's usual site had a
-        // heartbeat that was both visible and fresh. Fresh means less than 2.5 heartbeat intervals old, because the
-        // fastest allowed clock measures that time as 3 intervals.
+        // A site has taken over a DNS line. Fail if its last read of the zone could show a fresh heartbeat from the
+        // line's usual site. Fresh means less than 2.5 heartbeat intervals old, because the fastest allowed clock
+        // measures that time as 3 intervals.
         let readable = written + setup.settle < site.asked;
         let young = written + INTERVAL * 5 / 2 > site.asked;
         if stands && readable && young {

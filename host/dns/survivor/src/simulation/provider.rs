@@ -1,5 +1,6 @@
-//! A simulated DNS provider that only just meets the protocol's assumptions. Calls take up to the longest allowed time,
-//! and may be lost, repeated or reordered. Reads lag behind by up to the longest allowed delay.
+//! A simulated DNS provider that behaves as badly as the protocol for failover without a quorum allows. Calls take up
+//! to the longest allowed time, and may be lost, repeated or reordered. Reads lag behind by up to the longest allowed
+//! delay.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +74,8 @@ impl Provider {
         }
     }
 
-    /// Reads the whole zone. Each value and record lags behind by its own random time.
+    /// Reads the whole zone from the simulated DNS provider. Each heartbeat and each address record may be out of date,
+    /// by its own random time of up to `lag`.
     pub(crate) fn read(
         &self,
         now: u64,

@@ -29,8 +29,8 @@ pub(crate) enum Link {
 pub(crate) struct Site {
     pub(crate) machine: Option<Survivor>,
     memory: Memory,
-    /// Counts the member's restarts, so that a provider call that was requested before a restart and not yet sent can
-    /// be dropped.
+    /// Counts the simulated member's restarts. The simulator uses it to drop unsent DNS provider calls from before a
+    /// restart.
     life: u32,
     rate: f64,
     offset: u64,
@@ -81,7 +81,8 @@ pub(crate) struct Simulator {
     queue: BTreeMap<(u64, u64), Event>,
     count: u64,
     pub(crate) flaw: Option<Flaw>,
-    /// How many times slower the simulated DNS provider may be than the maximum latency that survivor mode assumes.
+    /// A factor that slows down the simulated DNS provider. Survivor mode (DNS failover without a Raft quorum) assumes
+    /// a maximum provider latency. The simulation may take this many times as long.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<SurvivorAction>,
     /// How long it takes the simulated group to store the actions that a site took while there was no quorum.

@@ -17,7 +17,8 @@ fn sets(lines: &[(&str, &[&str])], is_proxied: bool) -> AddressSets {
     sets
 }
 
-/// An expectation in which the line `default` points to the site bj and CT to sh, both as desired and at the provider.
+/// Builds the expected answers for `www`: the ISP line `default` points to the site `bj`, and `CT` to `sh`. The desired
+/// records and the provider's records agree.
 fn in_sync() -> Expected {
     let desired = sets(&[("default", &[BJ]), ("CT", &[SH])], false);
     Expected {

@@ -39,8 +39,8 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
             "has a character that is neither UTF-8 nor GBK"
         ));
     }
-    // Trust a numeric cell only outside of the range in which dates are stored (as days since 1900), and within the 15
-    // digits that a spreadsheet keeps.
+    // A spreadsheet stores dates as numbers (days since 1900), and keeps only 15 digits. So trust a numeric cell only
+    // if it is unlikely to be a date and has at most 15 digits.
     let is_exact = matches!(text.parse::<u64>(), Ok(..30_000 | 60_000..1_000_000_000_000_000));
     let is_scientific = text.contains("E+") && text.parse::<f64>().is_ok();
     let is_date = text.replace(|it: char| it.is_ascii_digit(), "") == "月日";

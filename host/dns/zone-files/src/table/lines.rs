@@ -1,8 +1,8 @@
 //! Maps the names that DNS vendors use for ISP lines and regions in their exported tables to Portolan's line codes.
 //!
-//! These names of ISP lines and regions are recorded from real exports: the Chinese names of the common lines, DNSPod's
-//! `广东电信`, and the form of Alibaba's `中国地区_西北` and `亚洲_日本`. These are guessed from them: `中国电信_广东`, most countries, and
-//! all English names except `Default`.
+//! Some of the names below come from real exports: the Chinese names of the common ISP lines, DNSPod's `广东电信`, and
+//! Alibaba's pattern in `中国地区_西北` and `亚洲_日本`. The rest are guessed from those: `中国电信_广东`, most countries, and all
+//! English names except `Default`.
 
 use portolan_dns::{InvalidValue, LineCode};
 

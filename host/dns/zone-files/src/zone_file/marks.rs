@@ -1,9 +1,9 @@
 //! Marks: the comments in which an exported zone file stores what the format cannot express, such as ISP lines and
 //! weights. This module does no I/O.
 //!
-//! In an export, a record that any DNS server should serve has its extra properties (such as its weight) in a comment
-//! after it. Any other record, such as a paused one, is commented out, with the properties in front so that its content
-//! can be any text:
+//! An export writes a record normally if every DNS server should serve it. Its extra properties, such as its weight,
+//! follow in a comment. Any other record, such as a paused one, is commented out. Its properties then come first, so
+//! that its content can be any text:
 //!
 //! ```text
 //! www 60 IN A 192.0.2.1 ; weight 9, set_id "blue", adopt true

@@ -43,7 +43,7 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
     };
     let (mut all, mut own) = (Attributes::default(), BTreeSet::new());
     let mut set = |name: &str, value| drop(all.0.insert(name.to_owned(), value));
-    // A separator within quotation marks belongs to its tag.
+    // Split a record's list of Cloudflare tags only at separators that are outside quotation marks.
     let unquoted = |separators: &'static str| {
         let mut is_quoted = false;
         move |it: char| {

@@ -34,9 +34,9 @@ pub fn write_zone_file(zone: &ZoneName, sets: &ZoneSets, servers: &[DomainName])
         }));
     }
     for (key, set) in sets {
-        // A value without a positive weight gets no traffic if another value in the same DNS answer has a positive
-        // weight, and the export marks it so. Look for positive weights in all record sets with this name, type and ISP
-        // line, because clients see those sets as one.
+        // The export marks values that get no traffic. A value without a positive weight gets none if another value in
+        // the same DNS answer has one. So look at all record sets with this name, type and ISP line: clients see them
+        // as one set.
         let mut alike = at_name(sets, &key.name)
             .filter(|(it, _)| (&it.rtype, &it.line) == (&key.rtype, &key.line));
         let is_weighted = !set.values.iter().all(has_share)

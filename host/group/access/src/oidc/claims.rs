@@ -48,8 +48,8 @@ impl Claims {
         if user_info.subject() != self.subject() {
             return;
         }
-        // Take `email` and `email_verified` both from the ID token or both from the UserInfo endpoint, so that the flag
-        // of one cannot vouch for the address of the other.
+        // Take `email` and `email_verified` from the same source: the ID token or the UserInfo endpoint. Otherwise one
+        // source's `email_verified` could vouch for the other's address.
         let unused = if user_info.get("email").is_some() { &mut *self } else { &mut user_info };
         unused.0.retain(|name, _| name != "email" && name != "email_verified");
         for (name, value) in user_info.0 {

@@ -110,8 +110,8 @@ impl Issuer {
         })
     }
 
-    /// Returns metadata that was fetched after this call began, so that a new key is accepted at once and a withdrawn
-    /// key never is.
+    /// Returns the identity provider's metadata, fetched after this call began. So a new signing key is accepted at
+    /// once, and a withdrawn key is never accepted.
     pub(super) async fn metadata(&self) -> Result<Arc<Metadata>, SignInError> {
         let asked = Instant::now();
         let mut last = self.last.lock().await;

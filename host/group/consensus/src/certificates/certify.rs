@@ -80,8 +80,8 @@ impl Group {
         info.is_some_and(|info| is_current(&info, now_ms()))
     }
 
-    /// Reads the certificate authority that this member created for its new group, from the file that holds it until it
-    /// is in the store. Returns `None` if there is none for this group.
+    /// Reads the certificate authority that this member created when it founded its group. A file holds the authority
+    /// until it is saved in the store. Returns `None` if there is no such file for this group.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let founded = self.dir.tls()?.founded()?;
         Ok(founded.filter(|it| Some(it.cluster) == self.cluster()))

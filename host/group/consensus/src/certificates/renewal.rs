@@ -47,9 +47,9 @@ pub(crate) fn renew(group: &Group, state: &State) {
     }
 }
 
-/// Refuses to start a member that must call the other members over TLS but has no certificate, or has only an
-/// operator's certificate that they would refuse. Such a member would wait forever: it could reach no one to elect a
-/// leader, and only a leader creates a certificate authority.
+/// Refuses to start a member that needs TLS to call the other members but has no usable certificate. An operator's
+/// certificate is unusable if the others would refuse it. Such a member would wait forever. It could reach no one to
+/// elect a leader, and only a leader creates a certificate authority.
 pub(crate) fn check(group: &Group) -> Result<(), StartError> {
     group.tls.credentials().check()?;
     let can_call = group.tls.members().is_some() || group.tls.is_clear(&group.advertise);
@@ -108,7 +108,7 @@ async fn run(member: WeakMember, stop: CancellationToken) {
 /// The state that the certificate renewal task keeps from one pass of its loop to the next.
 #[derive(Default)]
 struct Renewal {
-    /// The revision of the stored authorities that this member applied last.
+    /// The store revision of the group's certificate authorities that this member last applied.
     followed: Option<Revision>,
     /// The last problem that was logged.
     logged: String,
@@ -210,10 +210,10 @@ impl Renewal {
     }
 }
 
-/// If the group is new, stores its initial feature level (which data formats it may write). Call this before storing
-/// the first certificate authority. The group counts as new if two conditions hold. This member has the certificate
-/// authority file that is written when a group is founded (the first release did not write it). And the store's
-/// revision is below `AHEAD`, above which a group restored from a backup starts.
+/// If the Raft group is new, stores its initial feature level (which data formats it may write). Call this before
+/// storing the first certificate authority. The group counts as new if two conditions hold. First, this member has the
+/// certificate authority file from the group's founding, which the first release did not write. Second, the store's
+/// revision is below `AHEAD`. A group that is restored from a backup starts above that revision.
 async fn note_founding(member: &Member) -> Result<(), DocumentError> {
     let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
         && member.state(Consistency::Stale).await?.revision().0 < AHEAD;

@@ -117,7 +117,8 @@ impl CertificateManager<'_> {
         .await
     }
 
-    /// The stored authorities, if they belong to this group and not to the one it was recovered from.
+    /// The certificate authorities in the store. Fails if they belong to the earlier Raft group from which this group
+    /// was recovered.
     pub(crate) async fn own_authorities(
         self,
         consistency: Consistency,

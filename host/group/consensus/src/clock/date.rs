@@ -19,9 +19,9 @@ use portolan_types::unix_ms;
 use crate::member::Member;
 use crate::transport::dial;
 
-/// Reads the system clock of the member `id` over TLS, in milliseconds since 1970. Returns `None` on failure. The
-/// connection trusts only the group's own certificate authority, so it also returns `None` if members use plaintext or
-/// the operator's certificates.
+/// Reads the system clock of the member `id` over TLS, in milliseconds since 1970. Returns `None` on failure. Only the
+/// group's own certificate authority is trusted. So it also returns `None` if members use plaintext or the operator's
+/// certificates.
 pub(super) async fn read(member: &Member, id: MemberId) -> Option<u64> {
     let group = &member.core().group;
     let addr = member.core().effective_membership().get_node(&id)?.addr.clone();

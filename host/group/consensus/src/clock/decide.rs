@@ -7,7 +7,8 @@ use portolan_store::MemberId;
 
 /// Clocks agree if they differ by no more than this.
 pub(super) const TOLERANCE_MS: u64 = 5_000;
-/// How long a clock jump must persist before a member follows it, if no other member has followed it yet.
+/// How long a jump of the system clocks must last before a member adopts the new time. This wait applies only if no
+/// other member has adopted it yet.
 const STEP_LASTS: Duration = Duration::from_secs(60);
 
 /// The two times that another voter reports: its raw system clock, and that clock corrected to agree with the majority
@@ -53,7 +54,8 @@ impl Comparison {
 pub(super) struct Timekeeper {
     /// Whether the member's time has agreed with a majority since its start.
     pub(super) is_confirmed: bool,
-    /// A clock jump that the member has not followed yet, and the member's uptime when it was first seen.
+    /// A clock jump that this member has seen but not yet applied to its own time. Holds its size in milliseconds, and
+    /// the member's uptime when it was first seen.
     step: Option<(i64, Duration)>,
 }
 
@@ -91,9 +93,9 @@ mod tests {
 
     const DAY: i64 = 86_400_000;
 
-    /// Returns the correction in milliseconds that a member applies to its clock, first immediately and then after a
-    /// minute. `others` has a pair of times for each other voter: that voter's system clock, and its time as confirmed
-    /// by a majority, if it has one.
+    /// Returns a member's clock correction in milliseconds: at once, and after a minute. `others` has one pair of times
+    /// for each other voter. The first is that voter's system clock. The second is its time as confirmed by a majority,
+    /// if any.
     fn shifts(
         is_confirmed: bool,
         voters: usize,

@@ -24,11 +24,11 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// How long the first clock comparison may delay a member's start.
 const AT_START: Duration = Duration::from_millis(500);
-/// How long the deletion of old data by its age is suspended after a start, a clock jump or a disagreement between
-/// clocks, because the time may be wrong.
+/// For this long, old data is not deleted by age, because the clock may be wrong. The pause begins at a start, a clock
+/// jump, or a disagreement between clocks.
 const SETTLES: Duration = Duration::from_secs(24 * 3_600);
-/// A member does not adjust its time by this many milliseconds or fewer, because that is measurement noise. The first
-/// limit is for adjusting to its own system clock, the second for adjusting to another member's clock.
+/// Clock differences up to these limits, in milliseconds, are measurement noise, so a member does not correct its time
+/// for them. The first limit applies to its own system clock, the second to another member's clock.
 const NOISE_MS: (u64, u64) = (5, 1_000);
 
 pub(crate) struct ClockState {
@@ -147,8 +147,8 @@ async fn adjust(member: &Member, within: Duration) {
     state.skew = skew(id, &clocks, shift_ms);
 }
 
-/// Describes the clock skew of this member, if there is any. `time_ms` is the clock reading that the member has adopted
-/// as the group's time.
+/// Describes how this member's system clock disagrees with the other members, if it does. `time_ms` is the Raft group's
+/// agreed time, as this member knows it.
 fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
     let from = |other_ms: i64| span(clocks.own_ms.abs_diff(other_ms) / 1_000);
     if !agree(clocks.own_ms, time_ms) {
@@ -164,8 +164,8 @@ fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
             ),
         });
     }
-    // Look for a member whose system clock and corrected time both differ from this member's time. A member that has
-    // already corrected its time warns about its own system clock.
+    // Look for a member whose system clock and corrected time both differ from this member's time. Skip one whose
+    // corrected time agrees, because that member warns about its own system clock.
     let other = clocks.others.iter().find(|it| {
         !agree(it.confirmed_ms.unwrap_or(it.system_ms), time_ms) && !agree(it.system_ms, time_ms)
     })?;

@@ -102,8 +102,8 @@ impl Group {
         is_new
     }
 
-    /// The message about another group that mistakes this member for one of its own, for as long as that group keeps
-    /// calling.
+    /// A warning that another Raft group mistakes this member for one of its own. `None` once that group has stopped
+    /// sending requests.
     pub(crate) fn id_conflict(&self) -> Option<String> {
         let id_conflict = self.id_conflict.lock();
         let (_, sentence) =
@@ -116,8 +116,8 @@ impl Group {
         *self.pending_move.lock() = Some(reason);
     }
 
-    /// While this member waits for the group to record its new address, replaces the explanation of why that has not
-    /// happened yet. Does nothing once the address is recorded.
+    /// Updates the reason why the group has not yet recorded this member's new address. Does nothing once the address
+    /// is recorded.
     pub(crate) fn update_pending_move(&self, reason: String) {
         if let Some(known) = self.pending_move.lock().as_mut() {
             *known = reason;
@@ -199,8 +199,8 @@ impl Group {
         self.dir.write_member(file)
     }
 
-    /// Adds this member to a group. The key is written first, so that a member with a group always has its
-    /// key.
+    /// Records that this member has joined a Raft group. The cluster key is written first, so a member with a group
+    /// always has that key.
     pub(crate) fn enter(&self, cluster: ClusterId, key: ClusterKey) -> Result<(), StartError> {
         self.dir.write_key(&key)?;
         self.state.write().1 = Some(key);

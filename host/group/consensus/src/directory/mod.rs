@@ -71,8 +71,8 @@ pub(crate) struct MemberFile {
     /// old copy of the directory.
     #[serde(default, rename = "run", skip_serializing_if = "Option::is_none")]
     pub boot: Option<Boot>,
-    /// Each time the daemon starts, it reports an id for that start to the group. This lists those ids, oldest first.
-    /// If the id that the group has stored is missing here, this directory is an old copy ([`crate::history::boots`]).
+    /// The ids of the daemon's starts, oldest first. The daemon reports each one to the group. If the id stored by the
+    /// group is missing here, this data directory is an old copy ([`crate::history::boots`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reported: Vec<Boot>,
     /// Set once members of the group are known to have committed different Raft entries (diverged histories).

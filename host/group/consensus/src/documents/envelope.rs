@@ -22,7 +22,7 @@ pub enum DocumentError {
         /// What is wrong with the document, and what to do about it.
         message: Message,
     },
-    /// The document is not at the revision that the request has named.
+    /// The request expected a certain revision of the document, but the stored revision is different.
     #[error("{0}")]
     Changed(Message),
     /// The store refused or did not answer.

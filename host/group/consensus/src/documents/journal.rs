@@ -114,9 +114,9 @@ impl Documents {
         }
     }
 
-    /// Streams the events of the journal at `key`: first the stored ones after the number `after` (all, if that is
-    /// `None`), then each new one, until the journal is deleted or this member stops. `from` is the revision of an
-    /// earlier read of the journal.
+    /// Streams the events of the journal at `key`. The stored events after the number `after` come first, or all of
+    /// them if it is `None`. New events follow until the journal is deleted or this member stops. `from` is the
+    /// revision of an earlier read of the journal.
     pub fn follow<K: Kind>(
         &self,
         key: String,

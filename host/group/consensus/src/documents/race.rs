@@ -10,8 +10,9 @@ use tokio::time::{Instant, sleep};
 use crate::documents::DocumentError;
 use crate::error::Error;
 
-/// The minimum number of retries of a change, however long each attempt takes. Each lost race means that another change
-/// went through, so this many clients can change one key at the same time in a slow group.
+/// The minimum number of retries of a store write that conflicts with other writes, however long each attempt takes.
+/// Each conflict means that another write succeeded. So this many clients can change one key at once, even in a slow
+/// Raft group.
 const RETRIES: u32 = 32;
 /// A change that loses a race against another write is retried for at least this long. Where writes are fast, that
 /// allows many more attempts than `RETRIES`, so more clients can change one key at once.

@@ -8,11 +8,12 @@ use crate::error::Error;
 use crate::member::{Core, Member, SILENCE};
 use crate::peers::Hello;
 
-/// Whether this member may vote: the last membership in its log includes it, with this data directory. A learner also
-/// votes when asked, because the candidate may have the entry that makes it a voter, and need its vote.
+/// Whether this member may vote. The last Raft membership in its log must include it, with its current data directory.
+/// A learner also votes when asked. The candidate may hold a log entry that makes the learner a voter, and may need
+/// that vote.
 ///
-/// The membership entry only has to be in the log. If it had to be applied first, members that lost power together
-/// right after a change could never elect the leader that commits it.
+/// The membership entry only has to be in the log, and need not be applied yet. Otherwise a power loss on all members
+/// right after a membership change could block elections forever. No leader could then commit the entry.
 pub(crate) fn may_vote(core: &Core) -> bool {
     is_admitted(&core.effective_membership(), &core.group)
 }
@@ -35,12 +36,12 @@ pub(crate) fn removal_of(member: &Member, caller: MemberId) -> Option<Error> {
     is_removed.then(|| Error::removed(caller, &member.core().effective_membership()))
 }
 
-/// Whether `caller`, a member known here as removed, may have been added again by log entries that this member has not
-/// applied yet. If so, its Raft requests must be accepted: it may be the leader or the only electable candidate, and
-/// without it this member could never catch up.
+/// Whether the removed member `caller` may have been added again, by log entries that this member has not applied yet.
+/// If so, its Raft requests must be accepted. It may be the leader or the only electable candidate, and this member
+/// could never catch up without it.
 ///
-/// `claimed` returns the last log id from the caller's request. While this member hears no leader, a caller whose log
-/// is ahead of this member's counts as possibly added again.
+/// `claimed` returns the last log id from the caller's request. It matters while this member hears from no leader. The
+/// result is then `true` if the caller's log is ahead of this member's.
 pub(crate) fn may_have_returned(
     core: &Core,
     caller: MemberId,
@@ -55,9 +56,9 @@ pub(crate) fn may_have_returned(
 
 /// Handles a call from another group that mistakes this member for one of its own.
 ///
-/// This member stops if it created its own group and nobody has joined. The call then shows that it once belonged to
-/// the other group, lost its data directory and started afresh. If it kept running, it would accept writes that its
-/// real group never sees.
+/// This member stops if it created its own group and nobody has joined that group. In that case the call shows that
+/// this member once belonged to the caller's group. It must have lost its data directory and started afresh. If it kept
+/// running, it would accept writes that its real group never sees.
 pub(crate) fn handle_other_group(member: &Member, hello: &Hello, theirs: ClusterId) {
     let group = &member.core().group;
     let (Some(asked), Some(ours)) = (hello.to, group.cluster()) else {

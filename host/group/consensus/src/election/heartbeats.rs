@@ -66,8 +66,8 @@ pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64
     }
 }
 
-/// Whether the members other than `leader` form a majority of each set of voters. If they do not, the leader need not
-/// step down: it blocks no election, and can continue to lead when the others are back.
+/// Whether the other members could elect a new leader: they must form a majority of each set of voters. If not,
+/// `leader` need not step down. It blocks no election, and can continue to lead when the others are back.
 fn can_elect_without(voters: &[BTreeSet<MemberId>], leader: MemberId) -> bool {
     let others = |voters: &BTreeSet<MemberId>| voters.iter().filter(|id| **id != leader).count();
     voters.iter().all(|voters| 2 * others(voters) > voters.len())

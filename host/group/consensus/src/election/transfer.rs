@@ -110,7 +110,7 @@ async fn hand_over_to(core: &Core, transferees: Vec<MemberId>) -> Result<MemberI
     leader.ok_or(Error::NoLeader { waited_ms: limit.as_millis() as u64 })
 }
 
-/// Offers leadership to one transferee after another until this member does not lead any more.
+/// Offers Raft leadership to the members in `transferees`, one after another, until this member no longer leads.
 async fn retry_transfer(
     raft: Raft,
     mut leadership: watch::Receiver<Leadership>,

@@ -1,9 +1,10 @@
 //! Detects old copies of a data directory that were put back.
 //!
-//! An old copy of a data directory lacks the votes and acknowledged entries that its member has made since, yet looks
-//! like a member that was merely down. So each start of a member is a *boot* with its own number and token. The group
-//! stores the last boot of every member, and a directory lists the boots that it has reported. A directory that does
-//! not list the group's boot was copied before that boot, however often the copy is started.
+//! An old copy of a data directory lacks the votes and log entries that its member has acknowledged since. Yet it looks
+//! like a member that was merely down. To tell the two apart, each start of a member is a *boot* with its own number
+//! and token. The group stores every member's last boot, and each directory lists the boots that it has reported. If
+//! that list lacks the boot that the group has stored, the directory was copied before that boot. This holds however
+//! often the copy is started.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,7 +38,8 @@ pub(crate) struct LastBoot {
 impl Document for LastBoot {}
 
 impl LastBoot {
-    /// Whether this member's data directory is an old copy, made before this recorded start of the member.
+    /// Whether this member's data directory is an old copy that was made before this start. `self` records one start of
+    /// the member.
     pub(crate) fn is_forgotten_by(&self, group: &Group) -> bool {
         let file = group.file();
         self.incarnation == file.incarnation && has_forgotten(&file.reported, self.boot)
@@ -79,16 +81,16 @@ pub(crate) fn last_of(state: &State, id: MemberId, incarnation: Incarnation) -> 
 /// Records a new start of the daemon in its `member.json`.
 pub(crate) fn begin(file: &mut MemberFile, boot: Boot) {
     if file.reported.is_empty() {
-        // `member.json` does not yet list which daemon starts were reported to the group. Begin that list with the
-        // previous start, because an older release may have reported it without listing it.
+        // `member.json` lists the daemon starts that were reported to the group. That list is still empty, so add the
+        // previous start first. An older release may have reported that start without listing it.
         file.reported.push(file.boot.unwrap_or(boot));
     }
     file.boot = Some(boot);
 }
 
-/// Whether a data directory is an old copy. `reported` lists the daemon starts that it has announced to the group, and
-/// `known` is the latest start that another member knows of. The directory is old if `known` is not listed, unless
-/// `known` predates the whole list, which only means that the other member is out of date.
+/// Whether a member's data directory is an old copy. `reported` lists the daemon starts that the directory has
+/// announced to the group. `known` is the latest start that another member knows of. The directory is old if `known` is
+/// not in the list. But if `known` predates the whole list, only the other member is out of date.
 pub(crate) fn has_forgotten(reported: &[Boot], known: Boot) -> bool {
     let first = reported.first();
     first.is_some_and(|first| first.has_forgotten(known)) && !reported.contains(&known)
@@ -101,8 +103,8 @@ impl Group {
     }
 }
 
-/// Reports this start of the member to the group. Stops the member if the group has recorded a start that the data
-/// directory does not know, which shows that the directory is an old copy.
+/// Reports to the Raft group that this member has started. The group may know of an earlier start that is missing from
+/// the data directory. The directory is then an outdated copy, and the member is stopped.
 pub(crate) async fn report(member: WeakMember, boot: Boot) {
     while let Some(member) = member.running() {
         let group = &member.core().group;
@@ -118,8 +120,8 @@ pub(crate) async fn report(member: WeakMember, boot: Boot) {
     }
 }
 
-/// Stores this start as the member's latest. Returns false, and stores nothing, if the group has recorded a start that
-/// this data directory does not know.
+/// Records `boot` in the group's store as this member's latest daemon start. The group may have recorded a start that
+/// this data directory does not know. In that case, this stores nothing and returns false.
 async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError> {
     let documents = member.system_documents();
     let key = format!("{PREFIX}{}", member.id());

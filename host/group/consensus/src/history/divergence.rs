@@ -11,8 +11,7 @@ use crate::directory::Group;
 pub(crate) struct Divergence {
     /// The member whose history should be kept: it has the writes that the other history lacks.
     pub keep: Branch,
-    /// A member whose Raft history has diverged: it lacks committed writes of the member whose data should be kept
-    /// (`keep`).
+    /// The member whose Raft history has diverged from that of `keep`. It lacks writes that `keep` has committed.
     pub other: MemberId,
     /// The last entry that the member `other` is known to have committed.
     pub other_entry: u64,
@@ -77,8 +76,8 @@ impl Group {
         }
         self.history.eligibility_changed.notify_one();
         if let Err(error) = self.update(|file| file.divergence = self.divergence()) {
-            // Only warn if the divergence of the members' Raft histories cannot be saved to disk: after a restart, this
-            // member detects it again or learns of it from another member.
+            // The members' Raft histories have diverged, and that could not be saved to disk. A warning is enough.
+            // After a restart, this member detects the divergence again or learns of it from another member.
             tracing::warn!(%error, "cannot record that the group has two histories");
         }
     }

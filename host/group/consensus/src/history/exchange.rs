@@ -1,9 +1,8 @@
 //! Schedules the exchange of history summaries between members.
 //!
-//! A starting member repeatedly asks all other members for their summaries, until the Raft group has recorded its
-//! start. After that, it keeps asking each member until it has one more answer from it. So any two members compare
-//! their histories after either of them has started. A report of diverged histories is spread to all members in the
-//! same way.
+//! A starting member keeps asking all other members for their history summaries, until the Raft group has recorded its
+//! start. It then collects one more answer from each member. So any two members compare their histories whenever one of
+//! them has started. A report of diverged histories reaches all members in the same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,8 +29,8 @@ enum ExchangeOutcome {
     Nothing,
     /// The other member answered with a summary of its Raft history, or with an error.
     Answer,
-    /// The other member knows of a start of this member that this data directory does not know, so the directory is an
-    /// old copy.
+    /// The other member remembers a start of this daemon that is not recorded in this data directory. So the directory
+    /// is an old copy.
     LaterBoot,
 }
 

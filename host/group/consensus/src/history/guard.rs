@@ -71,9 +71,9 @@ impl HistoryChecker {
     }
 
     fn contradicted_by(&self, vote: &Vote, applied: LogId, committed: Option<LogId>) {
-        // Do not report diverged histories if the conflicting entries come from a deposed leader: they may never have
-        // been committed, and Raft rejects them anyway. This member's stored Raft vote is read later than the log id
-        // `applied` was, so the vote is recent enough to show whether that leader was deposed.
+        // Do not report diverged histories if the conflicting entries come from a deposed Raft leader. They may never
+        // have been committed, and Raft rejects them anyway. This member's stored vote shows whether that leader was
+        // deposed. It is read after `applied`, so it is recent enough.
         let leader = vote.leader_id();
         let is_replaced = self.log.vote().is_some_and(|it| it.leader_id() > leader);
         if is_replaced || leader < applied.committed_leader_id() {

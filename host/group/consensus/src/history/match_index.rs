@@ -1,9 +1,9 @@
 //! Detects old copies of a data directory that were made while its member ran.
 //!
-//! A copy made while the member ran already knows the member's latest start, so the check in [`crate::history::boots`]
-//! does not detect it. But a leader knows each member's *match index*: the last committed entry that the member has
-//! acknowledged. Every member keeps a copy of these indexes, in case the leader is gone. A starting member asks the
-//! others for its own index before it takes part again.
+//! Such a copy already records the member's latest start, so the check in [`crate::history::boots`] misses it. This
+//! module uses the member's *match index* instead: the last committed log entry that it has acknowledged to the leader.
+//! Every member keeps a copy of all match indexes, in case the leader is gone. A starting member asks the others for
+//! its own index before it takes part again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,12 +20,12 @@ const TOPIC: &str = "confirmed";
 /// At startup, a member asks the others whether its data directory is outdated. This is the timeout for their answers,
 /// in heartbeat intervals, so that it grows with the distance between members.
 const TIMEOUT_HEARTBEATS: u32 = 5;
-/// How often a member fetches from the leader how far each member's Raft log reaches (the match indexes). This lets it
-/// recognise a member with an outdated data directory even after the leader is gone.
+/// How often a member fetches the match indexes from the leader. They say how far each member's Raft log reaches. With
+/// them, a member with an outdated data directory is recognised even after the leader is gone.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How many acknowledged entries a Raft log may lack if its last record was only partly written, which happens when a
-/// disk lies about an fsync. A log that lacks more is rejected as an old copy. Until the leader resends the missing
-/// entries, [`crate::history`] keeps the member from voting for a candidate that lacks them.
+/// How many acknowledged entries a Raft log may lack if its last record was only partly written. That happens when a
+/// disk lies about an fsync. A log that lacks more is rejected as an old copy. The leader resends the missing entries.
+/// Until then, [`crate::history`] keeps the member from voting for a candidate that lacks them.
 const TORN: u64 = 16;
 
 /// For each member, the last committed entry that it is known to have on its disk. Entries that are not
@@ -114,8 +114,8 @@ pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -
     confirmed.is_some_and(|confirmed| confirmed > last + forgiven)
 }
 
-/// Asks the other member, behind `link`, for the index of the last committed entry that it knows the local member has
-/// acknowledged to a Raft leader.
+/// Asks the member behind `link` how much of the Raft log the local member is known to have acknowledged. Returns the
+/// index of the last such entry that is committed.
 pub(crate) async fn ask(group: &Group, link: &Link, rpc_timeout: Duration) -> Option<u64> {
     let question = RpcRequest::new(TOPIC, Vec::new());
     let answer = link.call(&question, rpc_timeout).await.ok()?;

@@ -25,8 +25,8 @@ pub(super) struct HistorySummary {
     checksums: Vec<(LogId, u32)>,
     /// The last Raft entry that the member knows to be committed, even if its own log lacks that entry.
     committed: Option<LogId>,
-    /// When any member's daemon last started, according to this Raft history, in milliseconds since 1970. If starting a
-    /// member from an old copy of its data has forked the history, that fork has the later time.
+    /// The latest start of any member's daemon that this Raft history records, in milliseconds since 1970. Starting a
+    /// member from an old copy of its data can fork the history. That fork then has the later time.
     last_start_ms: u64,
     divergence: Option<Divergence>,
 }
@@ -52,8 +52,8 @@ impl StateSummary {
         Self { applied: state.applied, boots: boots::records(state) }
     }
 
-    /// Whether this member's state lacks the record of a daemon start that `other` has, although it has applied the log
-    /// beyond that record. The two histories have then diverged.
+    /// Whether `other` has a record of a daemon start that this member should have but lacks. It should have the record
+    /// if it has applied the Raft log that far. A missing record means that the two members' logs have diverged.
     fn has_missed(&self, other: &Self) -> bool {
         let applied = self.applied.map_or(0, |id| id.index);
         other.boots.iter().any(|(id, theirs)| {
@@ -105,8 +105,8 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // Find the most recent start of any member's daemon. The store may not have recorded this daemon's own start
-        // yet, so include that start too if a leader has been elected since.
+        // Find the most recent start of any member's daemon. This daemon's own start may not be in the store yet. Count
+        // it too if a leader has been elected since that start.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);
@@ -121,7 +121,8 @@ impl HistoryChecker {
         }
     }
 
-    /// Learns from another member's summary, and stops this member's service if their histories differ.
+    /// Compares another member's summary of its Raft log with this member's. If the logs have diverged, this member
+    /// stops serving.
     pub(super) fn compare(&self, theirs: &HistorySummary) {
         if let Some(divergence) = &theirs.divergence {
             self.group.halt(divergence.clone());
@@ -149,7 +150,7 @@ impl HistoryChecker {
         history.update_eligibility(self.last());
     }
 
-    /// Whether this member's state and another one cannot come from the same log.
+    /// Whether this member's state conflicts with another member's, so that both cannot come from the same Raft log.
     pub(super) fn differs(&self, ours: &StateSummary, theirs: &StateSummary) -> bool {
         let mut both = ours.applied.into_iter().zip(theirs.applied);
         both.any(|(applied, other)| self.contradicts(applied, other))
@@ -157,14 +158,14 @@ impl HistoryChecker {
             || theirs.has_missed(ours)
     }
 
-    /// Whether the Raft log entries `applied`, which this member has applied, and `other` cannot both belong to the
-    /// same log.
+    /// Whether two Raft log entries contradict each other, so that no single log can contain both. `applied` is an
+    /// entry that this member has applied.
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {
-                // Compare the log id `other` with the local log only if the local log contains this member's last
-                // applied entry. If it does not, a snapshot is being installed, and the log may still hold entries that
-                // were never committed.
+                // Compare `other` with the local log only if that log contains this member's last applied entry.
+                // Otherwise a snapshot is being installed, and the log may still hold entries that were never
+                // committed.
                 let id_at = |index| self.log.entry(index).map(|entry| entry.log_id);
                 id_at(applied.index) == Some(applied)
                     && id_at(other.index).is_some_and(|ours| ours != other)

@@ -25,7 +25,7 @@ pub struct DiskBudget {
     /// The bytes of live data, as of about a second ago.
     live: AtomicU64,
     expendables: Mutex<Vec<Expendables>>,
-    /// The unfinished file that will replace another, and the size of the file that it replaces.
+    /// The path of a file that is still being written to replace an older file, and the size of that older file.
     replacement: Mutex<Option<(PathBuf, u64)>>,
 }
 

@@ -172,9 +172,9 @@ impl Lifecycle<'_> {
         self.core.group.divergence().map(|it| it.to_message())
     }
 
-    /// Messages about conflicts with other daemons: a stranger answers at the address of a member, another group
-    /// mistakes this member for one of its own, or a member requires credentials while this one does not. The leader
-    /// sees the conflicts of all its members. This member keeps working despite them.
+    /// Messages about conflicts with other daemons. There are three kinds. An unknown daemon answers at a member's
+    /// address. Another Raft group mistakes this member for its own. Or another member requires credentials while this
+    /// one does not. The leader sees the conflicts of all members. This member keeps working despite them.
     pub fn conflicts(self) -> Vec<Message> {
         let membership = self.core.effective_membership();
         let others = membership.nodes().filter(|(id, _)| **id != self.core.id());

@@ -56,8 +56,8 @@ impl DiskRoom {
         capacity(self.space())
     }
 
-    /// Whether the disk is nearly full: less than a fifth of it and less than `PLENTY` is free, or the store's live
-    /// data has reached 80 % of what the disk can hold.
+    /// Whether the disk is nearly full, which has two cases. In one, the free space is below both a fifth of the disk
+    /// and `PLENTY`. In the other, the store's live data has reached 80 % of what the disk can hold.
     pub fn is_nearly_full(self, live: u64) -> bool {
         self.free + self.expendable < (self.total / 5).min(PLENTY)
             || live >= self.capacity() / 5 * 4
@@ -116,9 +116,9 @@ pub(crate) struct Tightest {
     pub(crate) space: u64,
 }
 
-/// Finds the voter with the least disk space, which limits the store's size so that no voter's disk fills up. Voters
-/// that lack room even for the existing data are ignored while they are a minority, as a fault that the group
-/// tolerates. `spaces` has the voters that have reported their space.
+/// Finds the voter with the least disk space. Its space limits the store's size, so that no voter's disk fills up.
+/// Voters without room even for the existing data are ignored while they are a minority: the group tolerates that
+/// fault. `spaces` has the voters that have reported their space.
 fn tightest(spaces: &[(MemberId, u64)], voters: usize, live: u64) -> Tightest {
     let exhausted = spaces.iter().filter(|it| is_exhausted(it.1, live)).count();
     let is_minority = 2 * exhausted < voters;

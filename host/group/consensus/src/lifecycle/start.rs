@@ -241,8 +241,8 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     let purged = log.purged();
     let error = match Checkpoint::open(&path) {
         Ok((checkpoint, state)) if state.applied >= purged => return Ok((checkpoint, state)),
-        // The checkpoint does not reach the last entry that was purged from the log. So the checkpoint must have lost
-        // its files, and was opened empty.
+        // The checkpoint is older than the last entry that was purged from the Raft log. So it must have lost its
+        // files, and was opened empty.
         Ok(_) => CheckpointError::Behind,
         Err(error) => error,
     };

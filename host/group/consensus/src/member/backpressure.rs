@@ -23,8 +23,9 @@ const SMALL: u64 = 16 << 10;
 /// How many bytes of writes may be queued for replication before the throughput of the links to other members has to be
 /// measured.
 const UNMEASURED: u64 = 512 << 10;
-/// To predict how long queued writes take to send, a link's throughput must have been measured on at least
-/// 1/`SAMPLE_SHARE` as many bytes. A smaller sample would overestimate it, because short bursts are faster.
+/// The smallest usable throughput sample, as a fraction 1/`SAMPLE_SHARE` of the bytes queued for a link. The throughput
+/// is used to predict how long those bytes take to send. A smaller sample would overestimate it, because short bursts
+/// are faster.
 const SAMPLE_SHARE: u64 = 16;
 /// The most bytes (`PADDING_BYTES`) and the longest time (`MEASURED_WITHIN`) that are spent on measuring the bandwidth
 /// of the connection to another member.
@@ -32,7 +33,7 @@ const PADDING_BYTES: usize = 2 << 20;
 const MEASURED_WITHIN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(5);
 
-/// The sets of members to which a write is sent. The write must reach a majority of each set.
+/// The sets of Raft members to which a write is replicated. The write must reach a majority of each set.
 struct Route {
     sets: Vec<BTreeSet<MemberId>>,
     /// The connections to all members in `sets`, except this member.
@@ -49,8 +50,8 @@ impl Route {
         Self { sets, links }
     }
 
-    /// How many bytes can be sent to a majority of members within `CARRIED_WITHIN`, at the links' measured throughput.
-    /// A link that was measured on fewer than `sample` bytes counts as carrying nothing.
+    /// How many bytes can reach a majority of members within `CARRIED_WITHIN`, at the measured speed of their links. A
+    /// link's speed counts as zero if it was measured over fewer than `sample` bytes.
     fn capacity(&self, sample: u64) -> u64 {
         majority_has(&self.sets, |id| {
             let Some((_, link)) = self.links.iter().find(|(other, _)| *other == id) else {
@@ -61,8 +62,8 @@ impl Route {
         })
     }
 
-    /// Refuses a write of `bytes` unless it can reach a majority in time behind the queued writes. Measures the links
-    /// before it refuses.
+    /// Refuses a write of `bytes` if it cannot reach a majority of the members in time. The writes that are already
+    /// queued count too. Before refusing, measures the speed of the links to the members again.
     async fn check(&self, bytes: u64, waiting: impl Fn() -> u64) -> Result<(), Error> {
         let fits = || {
             let all = bytes + waiting();
@@ -97,8 +98,8 @@ impl Route {
     }
 }
 
-/// The largest amount that a majority of the members has at least, where `amount_of` gives each member's amount. There
-/// must be such a majority in each of the `sets` of members.
+/// Returns the largest `n` such that a majority of the members has an `amount_of` of at least `n`. This must hold in
+/// each of the `sets` of members.
 fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
     let of_set = |set: &BTreeSet<MemberId>| {
         let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();
@@ -125,8 +126,8 @@ pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
     Box::pin(Route::new(leader, voters).check(bytes, waiting)).await
 }
 
-/// Checks that a write of this size would reach the leader in time, and that the leader would take it, before it is
-/// sent there.
+/// Checks a write of this size before it is sent to the leader. The write must be able to arrive in time, and the
+/// leader must be ready to accept it.
 ///
 /// # Errors
 /// [`Error::LinkTooSlow`] if the write would not arrive in time.
@@ -143,7 +144,8 @@ pub(crate) async fn check_ahead(member: &Member, bytes: u64) -> Result<(), Error
         let question = postcard::to_stdvec(&bytes).unwrap_or_default();
         let asked = member.ask(leader, TOPIC, question, 2 * MEASURED_WITHIN);
         let (own, answer) = tokio::join!(route.check(bytes, || 0), asked);
-        // If the leader does not answer, go ahead: the leader checks the write again when it arrives.
+        // If the leader does not answer this advance check, let the write proceed. The leader checks it again when it
+        // arrives.
         let theirs = answer.ok().and_then(|it| postcard::from_bytes(&it).ok());
         own.and(theirs.unwrap_or(Ok(())))
     });

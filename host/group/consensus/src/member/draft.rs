@@ -49,13 +49,13 @@ impl Member {
         Ok(StoreDraft(Arc::new(Mutex::new(versions)), Arc::clone(&self.0)))
     }
 
-    /// Runs an effect that accompanies a transaction outside the store, such as a log line. The effect is skipped if
-    /// this handle only writes to a private copy of the store.
+    /// Runs a transaction's side effect outside the store, such as writing a log line. The effect is skipped if this
+    /// handle writes only to a draft, a private copy of the store.
     pub fn side_effect<T>(&self, effect: impl FnOnce() -> T) -> Option<T> {
         (!matches!(self.1, Destination::Draft(_))).then(effect)
     }
 
-    /// Reads the private copy of the store to which this handle is bound, if there is one.
+    /// Runs `read` on this handle's draft, which is a private copy of the store. `None` if the handle has no draft.
     pub(super) fn read_draft<T>(&self, read: impl FnOnce(&State) -> T) -> Option<T> {
         match &self.1 {
             Destination::Draft(draft) => Some(read(&draft.0.lock().now.state)),
@@ -91,8 +91,8 @@ impl StoreDraft {
         self.0.lock().now.bytes
     }
 
-    /// Merges the transactions made on this private copy of the store into one. The result fails on commit if any
-    /// guarded key has changed since the copy was made.
+    /// Merges the transactions made on this private copy of the store into one. Committing it fails if any key in their
+    /// conditions has changed since the copy was made.
     pub fn transaction(&self) -> Txn {
         let versions = self.0.lock();
         let (mut guarded, mut last) = (BTreeMap::new(), BTreeMap::new());

@@ -19,7 +19,7 @@ pub trait WriteHook: Send + Sync {
     fn write<'a>(&'a self, txn: Txn, next: Committer<'a>)
     -> BoxFuture<'a, Result<Revision, Error>>;
 
-    /// The client on whose behalf the hooked `Member` handle writes.
+    /// The client on whose behalf a `Member` handle with this hook writes.
     fn author(&self) -> Option<Author> {
         None
     }
@@ -30,7 +30,7 @@ pub trait WriteHook: Send + Sync {
 pub struct Author {
     /// The client's name, as it appears in the audit log.
     pub name: String,
-    /// The name of the larger operation that the write is part of, if the request gives one.
+    /// The larger operation that this write is part of, such as an import or an apply, if the request names one.
     pub via: Option<&'static str>,
 }
 

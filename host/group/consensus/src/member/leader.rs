@@ -40,8 +40,8 @@ impl Member {
             Forward::HandOver(to) => {
                 transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
             }
-            // Use a `Member` handle that does not run the client request's hook on each write. A membership change
-            // continues after the client has disconnected, and must behave the same whichever member received the
+            // `direct()` skips the hook that a client's request runs on each write to the store. A membership change
+            // continues after the client has disconnected. It must also behave the same whichever member received the
             // request.
             change => self.direct().membership().change_as_leader(change).await,
         }
@@ -72,8 +72,9 @@ impl Member {
         }
     }
 
-    /// Waits up to `timeout` for `commit`. Keeps waiting beyond that while a majority of voters answers and large log
-    /// entries are still being sent to a voter. On a timeout, the error holds the time waited.
+    /// Waits for `commit` to finish, normally for at most `timeout`. The wait is extended while large log entries are
+    /// still being sent to a voter, provided that a majority of voters answers. On a timeout, the error holds the time
+    /// waited.
     pub(crate) async fn while_replicating<T>(
         &self,
         timeout: Duration,

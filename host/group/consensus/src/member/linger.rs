@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout_at};
 /// The longest wait for more writes to batch, counted from the end of the last round of replication. Timers may add
 /// another millisecond.
 const LONGEST: Duration = Duration::from_millis(1);
-/// The leader briefly delays a batch of writes to collect more, and backs off when that does not help. This caps the
-/// backoff: the number of batches that are sent without delay before delaying is tried again.
+/// The leader briefly delays each batch of writes to collect more writes. When that does not help, it sends some
+/// batches without the delay before it tries again. This is the maximum number of such batches.
 const MAX_BACKOFF: u32 = 63;
 
 #[derive(Default)]
@@ -37,9 +37,9 @@ struct LastRound {
 }
 
 impl LastRound {
-    /// Whether delaying the next batch of writes helped to fill it. It did if at least half of the clients answered in
-    /// this replication round sent another write, within twice the round's duration. `taken` is the number of writes in
-    /// the next batch.
+    /// Whether delaying the next batch of writes helped to fill it. It did if at least half of the previous batch's
+    /// clients wrote again in time. The time limit is twice the duration of that batch's replication. `taken` is the
+    /// number of writes in the next batch.
     fn was_worth_waiting_for(&self, taken: usize) -> bool {
         taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
     }

@@ -1,7 +1,8 @@
 //! This daemon's member of the group: it reads, writes and watches.
 //!
-//! Any member takes a request and [`forward`]s it to the [`leader`]. Reads share a [`quorum_check`] ([`read_gate`]). Writes
-//! pass the [`quota`] and [`backpressure`], and share a round of replication ([`write_gate`]).
+//! Any member accepts a request and [`forward`]s it to the [`leader`]. Concurrent reads share one [`quorum_check`]
+//! ([`read_gate`]). Writes must pass the [`quota`] and [`backpressure`] checks. Concurrent writes share one round of
+//! replication ([`write_gate`]).
 
 pub(crate) mod backpressure;
 pub(crate) mod contents;
@@ -63,9 +64,9 @@ const MAX_TXN_BYTES: u64 = 8 << 20;
 
 /// A handle to this daemon's member; clones share it.
 ///
-/// A `Member` handle also says where its reads and writes go: through a [hook](Member::with_hook), or to a [private
-/// copy of the store](StoreDraft::member). Each service built on the store has a method `through`, which returns a copy
-/// of the service that is bound to such a handle. The binding stays with that copy, even in a task that it spawns.
+/// A `Member` handle can redirect its reads and writes: through a [hook](Member::with_hook), or to a [private copy of
+/// the store](StoreDraft::member). Each service built on the store has a method `through`. It returns a copy of the
+/// service that uses such a handle. Tasks that the copy spawns use the same handle.
 #[derive(Clone)]
 pub struct Member(pub(crate) Arc<Inner>, Destination);
 

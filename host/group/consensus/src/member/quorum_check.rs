@@ -5,9 +5,9 @@
 //! another, so no clock is involved. The Raft core is asked for the commit index when the log or the vote has changed,
 //! and whenever all voters are asked.
 //!
-//! Only the voters that were quickest when all were last asked are asked. Unusual cases fall back to the Raft core's
-//! own check, a heartbeat to all members: a new leader, a change of the voters, a late answer, or a member whose
-//! release does not know this request.
+//! The leader normally asks only the voters that answered fastest the last time it asked them all. In unusual cases it
+//! uses the Raft core's own check, which sends a heartbeat to all members. These cases are a new leader, a change of
+//! the voters, a late answer, and a member whose release does not know this request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +32,8 @@ const ALL_EVERY: Duration = Duration::from_millis(250);
 /// A voter's answer counts as late after twice the usual time plus this margin.
 const GRACE: Duration = Duration::from_millis(2);
 
-/// Caches the result of the leader's last check that a majority still follows it: its vote, commit index and
-/// membership, and the voters that answered first. The next check can then ask only those voters.
+/// The leader checks that a majority still follows it, and this caches the last such check. It holds the leader's vote,
+/// commit index and membership, and the voters that answered first. The next check can then ask only those voters.
 #[derive(Default)]
 pub(crate) struct QuorumCheck(Mutex<Option<(Claim, Quickest)>>);
 
@@ -52,8 +52,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// Captures the leader's current vote, commit index and membership; `None` unless this member leads, has committed
-    /// an entry of its own term, and has no membership change in progress.
+    /// Captures the leader's current vote, commit index and membership. `None` if this member does not lead, or has not
+    /// yet committed an entry of its own term. Also `None` during a membership change.
     fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let (vote, committed) = (*state.vote_ref(), *state.cluster_committed()?);
         let membership = state.membership_state.effective();
@@ -65,9 +65,8 @@ impl Claim {
         is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
     }
 
-    /// Whether this snapshot of the leader's vote, commit index and membership is still up to date. It is enough to
-    /// compare the vote and the last log entry, because the commit index and the membership cannot change without a new
-    /// entry.
+    /// Whether this snapshot of the leader's Raft vote, commit index and membership is still up to date. Only the vote
+    /// and the last log entry are compared. The commit index and the membership cannot change without a new entry.
     fn is_current(&self, log: &LogStore) -> bool {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }

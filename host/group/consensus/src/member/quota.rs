@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use crate::error::Error;
 use crate::member::Member;
 
-/// The daemon's own data may exceed the store's size limit by that limit divided by this number.
+/// The daemon's internal data gets extra space on top of the store's size limit. The extra space is the limit divided
+/// by this number.
 const RESERVE_PART: u64 = 8;
-/// The minimum extra space, in bytes, that the daemon's internal data gets on top of the store's size limit. It exceeds
-/// the audit log's default size, so that room remains even when clients fill that log, which any client can do.
+/// The daemon's internal data may exceed the store's size limit by at least this many bytes. Any client can fill the
+/// audit log, which is internal data. So this reserve is larger than the audit log's default size.
 const MIN_RESERVE: u64 = 256 << 20;
 /// The store counts as nearly full once it has used this percentage of its size limit.
 const NEARLY_FULL_PERCENT: u128 = 80;
@@ -50,9 +51,9 @@ impl Quota {
         self.used() >= self.limit
     }
 
-    /// Whether even the daemon's internal data must stop growing, because the store has reached its size limit plus the
-    /// extra space reserved for that data. Users' data counts only up to the limit; it can be larger after concurrent
-    /// writes or a lowered limit.
+    /// Whether the store is so full that even the daemon's internal data must stop growing. That happens at the size
+    /// limit plus the reserve for internal data. Users' data counts only up to the limit, although concurrent writes or
+    /// a lowered limit can leave it larger.
     pub fn is_reserve_spent(self) -> bool {
         self.users.min(self.limit) + self.daemon >= self.limit.saturating_add(self.reserve())
     }

@@ -16,7 +16,7 @@ type PullError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The timeout of one request to one address.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before the group is asked again.
+/// The pause before this member repeats its request to join the group.
 const RETRY: Duration = Duration::from_secs(1);
 /// While the group does not answer, a warning is logged once in this many attempts.
 const REMIND_EVERY: u32 = 10;

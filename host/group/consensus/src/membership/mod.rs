@@ -1,8 +1,8 @@
 //! The membership of the Raft group: adding, promoting, moving and removing members.
 //!
-//! A daemon enters by an [`invitation`] or, without TLS, by asking to [`join`], and gets its id from the [`registry`].
-//! The leader makes one change at a time: a [`voter_change`] once the [`progress`] of the voters allows it, a new
-//! address ([`moving`]), or the [`rejoin`] of a removed member.
+//! A daemon joins through an [`invitation`] or, without TLS, by asking to [`join`]. It gets its id from the
+//! [`registry`]. The leader makes one change at a time: a [`voter_change`], a new address ([`moving`]), or the
+//! [`rejoin`] of a removed member. A change of voters waits until their [`progress`] allows it.
 
 pub(crate) mod change;
 pub(crate) mod invitation;
@@ -37,8 +37,8 @@ const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 const WELCOME_RETRY: Duration = Duration::from_millis(100);
 /// How long a membership change may take to be committed: a little less than the requester waits.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a membership change waits for earlier changes. This is longer than an earlier change takes to find that
-/// voters are down or lag.
+/// How long a membership change waits for earlier changes to finish. An earlier change needs less time than this to
+/// detect that voters are down or lagging.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The lock that the leader holds while it makes a membership change.
@@ -165,8 +165,9 @@ impl<'a> MembershipManager<'a> {
         let change = async move {
             let manager = member.membership();
             match manager.begin_change(request.clone()).await {
-                // This member no longer leads, so forward the change to the next leader itself. The requester cannot
-                // retry: it may have left the group by now, and the next leader would not answer it.
+                // This member is no longer the leader, so it forwards the membership change to the next leader. The
+                // requester cannot retry on its own. It may have left the group by now, and the next leader would then
+                // ignore it.
                 Ok(ForwardReply::HandedOver(_)) => manager.pass_on(request).await,
                 Err(Error::NotLeader { .. }) if member.core().check_leading().is_err() => {
                     manager.pass_on(request).await
@@ -239,7 +240,8 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// Begins a change of the voters that concerns member `id`. Fails if that member is not in the group.
+    /// Begins a change of the Raft voters, such as promoting or demoting member `id`. Fails if that member is not in
+    /// the group.
     async fn change_of(self, id: MemberId) -> Result<VoterChange<'a>, Error> {
         let change = VoterChange::begin(self.member).await?;
         match change.membership.get_node(&id) {
@@ -401,8 +403,9 @@ impl<'a> MembershipManager<'a> {
     }
 }
 
-/// Whether member `id` is already in the group, at `addr` and with this data directory (any, if `incarnation` is
-/// `None`). Fails if the id or the address belongs to another member, or the id to another directory.
+/// Whether member `id` is already in the group, at `addr` and with the data directory that `incarnation` identifies.
+/// `None` matches any directory. Fails if another member has the id or the address, or if the id belongs to another
+/// directory.
 pub(crate) fn is_member_at(
     membership: &Membership,
     id: MemberId,

@@ -94,7 +94,7 @@ impl MembershipManager<'_> {
         Ok(change)
     }
 
-    /// Checks the claim of a process that it is member `id` and has moved to `addr`.
+    /// Verifies that a process really is member `id` and has moved to `addr`, as it says.
     async fn check_moved(
         self,
         id: MemberId,
@@ -155,7 +155,8 @@ impl MembershipManager<'_> {
     }
 }
 
-/// Registers the handler that tells other members the number and token that identify this process.
+/// Registers the handler that tells other members which start of this member's daemon is running. A number and a token
+/// identify each start.
 pub(crate) fn answer(member: &Member) {
     // Ignoring the error is safe: serializing numbers with `postcard` cannot fail.
     let boot = postcard::to_stdvec(&member.core().group.file().boot).unwrap_or_default();
@@ -193,7 +194,7 @@ pub(crate) async fn check(
     Ok(Some(node.addr.clone()))
 }
 
-/// Tells the group where this member runs now, until the membership has that address.
+/// Tells the group this member's new address. Repeats until the Raft membership has that address.
 pub(crate) async fn announce(member: WeakMember, old: String) {
     for attempt in 0u32.. {
         let Some(member) = member.upgrade() else {
@@ -258,12 +259,12 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
     member.submit(request).await.map(drop)
 }
 
-/// Whether a second process of member `id` answers at the address in `node`. One process may be reachable at both its
-/// old and its new address, so the answering process's start identifier is compared with `boot`.
+/// Whether a second process of member `id` answers at the address in `node`. The same process may answer at both its
+/// old and its new address. So this compares the answering process's start id with `boot`.
 async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Option<Boot>) -> bool {
     // Connect without saying which member id is expected. The address may now belong to a daemon that has created its
-    // own one-member group. If addressed as a member of this group, that daemon would assume that it had lost its data,
-    // and stop (`eligibility.rs`).
+    // own one-member group. Addressing it as a member of this group would make it stop, because it would assume that it
+    // had lost its data (`eligibility.rs`).
     let link = Link::to(&node.addr).from(group);
     let Ok(there) = link.hello(ANSWERS_WITHIN).await else {
         return false;

@@ -136,12 +136,12 @@ fn progress(core: &Core, within: Duration) -> BTreeMap<MemberId, Progress> {
     members.map(|(id, _)| (*id, progress_of(id))).collect()
 }
 
-/// Finds the first member that blocks a change of the voters to `wanted`. A new voter blocks the change if it is down
-/// or lacks an entry up to `committed`. Any other voter blocks it if it is down and the remaining voters are no
-/// majority.
+/// Finds the first member that prevents changing the set of Raft voters to `wanted`. A new voter prevents it by being
+/// down, or by lacking a log entry up to `committed`. An existing voter that is down prevents it only if the remaining
+/// voters are not a majority.
 ///
-/// Requiring all entries up to `committed` ensures that a new voter has the entry that added it, without which it would
-/// take part in no election.
+/// A new voter must have all entries up to `committed`, because one of them added it to the group. Without that entry
+/// it would not take part in elections.
 fn first_blocker(
     present: &BTreeSet<MemberId>,
     wanted: &BTreeSet<MemberId>,

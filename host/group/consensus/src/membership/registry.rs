@@ -26,9 +26,9 @@ struct Registration {
     /// The identity of the data directory; `None` if the member was added by a release that did not record such
     /// identities.
     incarnation: Option<Incarnation>,
-    /// Whether the member is known to have been in the membership, which is recorded when the membership changes. An
-    /// admitted member that is missing from the membership was removed; one that is not admitted yet may still be
-    /// added.
+    /// Whether the member is known to have ever been in the Raft membership. It is recorded when the membership
+    /// changes. If the member is absent from the membership now, `true` means that it was removed, and `false` that it
+    /// may still be added.
     #[serde(default)]
     admitted: bool,
     /// The member's address and replication progress when the leader began to remove it. Stored only once the group's
@@ -50,8 +50,8 @@ pub(crate) struct Registry<'a> {
 }
 
 impl<'a> Registry<'a> {
-    /// Gives a data directory its id: the one that it already has, the one that it wants, or the next
-    /// unused one.
+    /// Returns the member id for a data directory. A known directory keeps its id. A new one gets `wanted`, or else the
+    /// next unused id.
     ///
     /// # Errors
     /// [`Error::IdUsed`] when the wanted id was given to another directory, [`Error::Removed`] when the
@@ -92,9 +92,9 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Marks all current members as admitted in the registry of member ids, and adds those that are missing from it:
-    /// the member that created the group, and members that joined under a release without the registry. Must run before
-    /// the members in `leaving` are removed.
+    /// Marks all current members as admitted in the registry of member ids, and adds any that are missing. The group's
+    /// founder can be missing, and so can members that joined under a release without the registry. Must run before the
+    /// members in `leaving` are removed.
     pub(crate) async fn register_members(
         self,
         membership: &Membership,
@@ -148,8 +148,8 @@ impl<'a> Registry<'a> {
     }
 
     /// Writes the store's record about member `id`, if that record is still at the revision `expected`. The future is
-    /// boxed to break a cycle of async calls: a write goes through the leader's request handler, which also calls this
-    /// function during membership changes.
+    /// boxed because the async calls form a cycle. A write goes through the leader's request handler, and that handler
+    /// calls this function during membership changes.
     fn put(
         self,
         id: MemberId,

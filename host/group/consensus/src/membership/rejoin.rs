@@ -39,8 +39,8 @@ impl Departure {
 /// What a returning member reports about its data directory, so that the leader can detect a copy.
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectorySummary {
-    /// The ids of the daemon's recent starts that were announced to the group. They show whether this data directory is
-    /// an old copy.
+    /// The ids of the daemon's recent starts that it reported to the group. If the group knows of a later start, this
+    /// data directory is an old copy.
     reported: Vec<Boot>,
     /// The index of the last entry in the member's log.
     last: u64,
@@ -58,8 +58,8 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Before a removed member is added again under its old `id`, checks that the daemon at `addr` still has the data
-/// directory that the member had at its removal, and not an older copy.
+/// Checks that a removed member may be added again under its old `id`. The daemon at `addr` must still have the data
+/// directory from the time of the removal, and not an older copy.
 ///
 /// # Errors
 /// [`Error::CannotAdd`] with the reason.

@@ -1,8 +1,8 @@
 //! A change of the voters, from its decision to its end.
 //!
-//! A change of the voters takes several log entries, and a leadership transfer if the leader is to stop being a voter.
-//! The change does not depend on the request that began it. Any part of the goal that the Raft membership cannot
-//! express is stored first, and every leader completes an unfinished change that it finds.
+//! A change of the voters takes several log entries. It also takes a leadership transfer if the leader is to stop being
+//! a voter. The change continues even if the request that began it ends. What the Raft membership cannot record about
+//! the wanted result is stored first. So any leader can complete an unfinished change.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,12 +26,11 @@ use crate::upgrade::Feature;
 const KEY: &str = "voter-change";
 /// The pause before a step of a change of the Raft voters is tried again.
 const RETRY: Duration = Duration::from_millis(100);
-/// How many times a step of a change of the voters is tried while Raft refuses it, because the leader's lease has
-/// lapsed or the previous step is not committed.
+/// The most attempts at one step of changing the Raft voters. Raft refuses a step while the leader's lease has lapsed,
+/// or while the previous step is not committed.
 const ATTEMPTS: u32 = 100;
-/// How long a new leader waits before it resumes an unfinished membership change on its own. During the wait, the
-/// previous leader can forward the change to the new leader and get the result before it is itself removed from the
-/// group.
+/// How long a new leader waits before it resumes an unfinished membership change by itself. The wait lets the previous
+/// leader forward the change and get the result. That must happen before the previous leader is removed from the group.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The goal of a change of the voters: who votes afterwards, and who leaves the group.
@@ -56,8 +55,9 @@ enum VoterStep {
 }
 
 impl Goal {
-    /// The voters that the group is changing to: the stored goal, or else the last set of voters in the membership. A
-    /// stored goal with unknown ids is ignored, because it dates from before a recovery or a restore.
+    /// The set of Raft voters that the group is changing to. This is the `stored` goal, or else the last voter set in
+    /// the membership. A stored goal with unknown member ids is ignored, because it dates from before a recovery or a
+    /// restore.
     fn of(membership: &Membership, stored: Option<Self>) -> Self {
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
         let stored = stored.filter(|goal| goal.voters.iter().all(is_member));
@@ -94,8 +94,8 @@ pub(crate) struct VoterChange<'a> {
     member: &'a Member,
     permit: ChangePermit<'a>,
     pub membership: Membership,
-    /// The wanted voters, and the members that are to leave. Initially these are those of an unfinished change or, if
-    /// there is none, the present voters.
+    /// The target of the membership change: the wanted voters, and the members that must leave. It starts as the target
+    /// of an unfinished change, if there is one. Otherwise it starts as the present voters.
     pub goal: Goal,
     /// The revision at which the target set of voters was written to the store; zero if no target is stored.
     stored: Revision,
@@ -104,9 +104,9 @@ pub(crate) struct VoterChange<'a> {
 impl<'a> VoterChange<'a> {
     /// Takes the lock for membership changes, and reads the wanted voters of any unfinished change.
     pub(crate) async fn begin(member: &'a Member) -> Result<Self, Error> {
-        // First apply all committed entries, because a new leader may not yet have applied the entry that stores the
-        // wanted voters of an unfinished change. This step fails without a majority. Ignore that error, because the
-        // later check of the voters fails too, and names the missing member.
+        // First apply all committed entries. An unfinished membership change stores its target voters in an entry that
+        // a new leader may not have applied yet. Ignore the error that a missing majority causes here. The later check
+        // of the voters fails too, and names the missing member.
         let _ = member.catch_up(Consistency::Linearizable).await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;
@@ -117,8 +117,9 @@ impl<'a> VoterChange<'a> {
         Ok(Self { member, permit, goal: Goal::of(&membership, goal), membership, stored })
     }
 
-    /// Checks that the wanted voters are up and caught up, stores them as the goal, and changes the membership step by
-    /// step. If they do not include this member, the change ends with a handover of leadership.
+    /// Changes the set of Raft voters. It checks that the new voters are up and caught up, and stores them as the goal.
+    /// Then it changes the membership step by step. If this member is not a new voter, it finally hands over
+    /// leadership.
     ///
     /// # Errors
     /// [`Error::EmptyMembership`], [`Error::NotMembers`] and [`Error::NotFit`]: then nothing was changed.
@@ -152,8 +153,8 @@ impl<'a> VoterChange<'a> {
         self.advance().await
     }
 
-    /// Adds learners. The stored record of a finished change of the voters is deleted first, because it may list one of
-    /// these learners as leaving the group.
+    /// Adds Raft learners. First deletes the stored record of the last change of voters, if that change has finished.
+    /// The record may list one of these learners as leaving the group.
     pub(crate) async fn add_learner(
         self,
         add: ChangeMembers<MemberId, MemberNode>,
@@ -218,8 +219,8 @@ impl<'a> VoterChange<'a> {
         Ok(())
     }
 
-    /// Completes an unfinished change of the Raft voters that no client request is carrying out any more. If the
-    /// intended voters are down or lag behind, the change is cancelled at its current step.
+    /// Completes a change of the Raft voters that a client request began but left unfinished. If the intended voters
+    /// are down or lag behind, the change is cancelled at its current step.
     async fn complete(member: &'a Member) -> Result<(), Error> {
         let mut change = Self::begin(member).await?;
         if change.goal.next_step(&change.membership, member.id()).is_some() {

@@ -69,8 +69,9 @@ pub(crate) async fn follow_leadership(
     }
 }
 
-/// Applies a new membership: lets this member campaign only while it is a voter with this data directory and address,
-/// follows the other members to new addresses, and saves their addresses in case the checkpoint is ever lost.
+/// Reacts to a change of the Raft membership. This member may stand for election only while it is listed as a voter
+/// with its current data directory and address. Connections to the other members switch to their new addresses. Those
+/// addresses are also saved, in case the checkpoint is ever lost.
 fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
     let metrics = raft.server_metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();

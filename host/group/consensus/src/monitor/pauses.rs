@@ -31,8 +31,8 @@ pub(crate) async fn measure(longest: Gauge, stop: CancellationToken) {
         }
         pauses[1] = pauses[1].max(began.elapsed().saturating_sub(interval));
         longest.set(pauses[0].max(pauses[1]).as_secs_f64());
-        // A late timer also counts as busy: a Tokio worker reports its busy time only when it parks, so one that never
-        // parks looks idle.
+        // Also count the runtime as busy if this timer fired late. A Tokio worker reports its busy time only when it
+        // parks, so one that never parks looks idle.
         let is_busy = worked() - before > interval / 10 || began.elapsed() > interval + BUSY;
         interval = if is_busy { BUSY } else { IDLE };
     }

@@ -67,8 +67,8 @@ async fn ask_all(member: &Member) {
     let links = member.core().links();
     let asked = links.iter().map(|(id, link)| async move {
         let began = Instant::now();
-        // Discard the sample if the link is transferring data: queued behind that, a round trip says nothing about the
-        // distance.
+        // Discard this round-trip time if the link is transferring data. The request may have queued behind that data,
+        // so the time does not measure the network's latency.
         if link.hello(TIMEOUT).await.is_ok() && !link.is_transferring() {
             member.0.round_trips.add(*id, began.elapsed());
         }

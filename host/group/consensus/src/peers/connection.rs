@@ -119,7 +119,7 @@ impl Connection {
     /// messages into fragments, because the rate is measured from their acknowledgements.
     pub(super) async fn pad(&self, bytes: usize, deadline: Instant) {
         if self.protocol.load(Ordering::Relaxed) >= FRAGMENTS_SINCE {
-            // Ignore the reply, which is always an "unknown message" error.
+            // This request is only padding. Ignore the reply, which is always an "unknown message" error.
             let _ = self.exchange(PADDING, vec![0; bytes].into(), deadline).await;
         }
     }

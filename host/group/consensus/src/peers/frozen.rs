@@ -153,8 +153,8 @@ fn samples() -> Vec<Sample> {
         ("read index", Ok(ForwardReply::ReadIndex(2))),
         ("membership", Ok(ForwardReply::Membership(MembershipChange::new(at(2), membership())))),
         ("handed over", Ok(ForwardReply::HandedOver(2))),
-        // Errors are encoded by their position in the enum. So a sample of a variant near the end also detects the
-        // insertion or removal of any earlier variant.
+        // An error is encoded by its variant's position in the enum. Inserting or removing a variant shifts all later
+        // ones. So a sample of a late variant detects such a change too.
         ("not initialised", Err(Error::NotInitialised { id: 2, addr: addr() })),
         ("not the leader", Err(Error::NotLeader { id: 2, leader: Some(1) })),
         ("removed", Err(Error::Removed { id: 2, members: vec![addr()] })),

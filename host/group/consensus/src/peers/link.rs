@@ -22,7 +22,7 @@ use crate::transport::{PeerAddress, Rate, dial, within};
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The shortest silence after which a connection may be closed.
+/// A connection to another member must have received nothing for at least this long before it may be closed.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// The longest wait for the reply to a long-running request, while the member still answers other requests.
 const LONGEST_WORK: Duration = Duration::from_secs(30 * 60);
@@ -85,7 +85,8 @@ impl Link {
         }
     }
 
-    /// Makes the link introduce itself as this member, with its certificate unless the address is reached in plaintext.
+    /// Makes the connection identify its caller as this member. It presents the member's certificate, unless the
+    /// address is reached without TLS.
     #[must_use]
     pub(crate) fn from(mut self, group: &Group) -> Self {
         self.hello.cluster = group.cluster();
@@ -128,9 +129,9 @@ impl Link {
         self.refusal.lock().clone()
     }
 
-    /// If the member at the other end of this link has stricter security settings than the local member, describes the
-    /// difference. The two can still work together, but clients without a token can bypass the stricter settings by
-    /// sending their requests to the local member.
+    /// A warning if the member at the other end of this link requires credentials, while the local member does not. The
+    /// two still work together. But clients without a token can bypass the requirement by sending their requests to the
+    /// local member.
     pub(crate) fn stricter_settings(&self) -> Option<Message> {
         self.refuses_plaintext.load(Ordering::Relaxed).then(|| {
             message!(

@@ -214,8 +214,8 @@ pub(crate) enum ForwardReply {
     Written(Revision),
     ReadIndex(u64),
     Membership(MembershipChange),
-    /// The leader has transferred leadership to the given member. If the forwarded request was for anything but that
-    /// transfer, it is not done yet and must go to the new leader.
+    /// The leader has transferred leadership to the given member. That completes a forwarded request for this transfer.
+    /// Any other request is not done yet, and must go to the new leader.
     HandedOver(MemberId),
 }
 

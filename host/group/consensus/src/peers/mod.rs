@@ -10,8 +10,9 @@
 //! An address only says where a member is reached. Each connection checks the member's id and data directory, so a
 //! member can move.
 //!
-//! Connections use TLS, and both sides present certificates of the group. Where only administrators of every member can
-//! connect ([`crate::Tls`]), connections are in plaintext, and begin with an HTTP/1.1 upgrade at [`crate::PEER_PATH`].
+//! Connections use TLS, and both sides present certificates of the group. The exception is a setup in which everyone
+//! who can connect is an administrator of every member anyway ([`crate::Tls`]). There, connections are in plaintext,
+//! and begin with an HTTP/1.1 upgrade at [`crate::PEER_PATH`].
 //!
 //! `transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
 //! replies are wrapped in. [`link`] is the client side, with its [`connection`]; [`server`] is the server side.

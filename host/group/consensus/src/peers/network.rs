@@ -95,8 +95,8 @@ impl Peers {
 
     /// Switches the links to the addresses in a committed membership.
     ///
-    /// Uncommitted addresses are not used. The daemon at a new address could be a copy of a member that still runs, so
-    /// the change must be committed by a majority without it ([`crate::membership::moving`]).
+    /// A member's new address is not used until it is committed. The daemon there could be a copy of a member that
+    /// still runs. So a majority must commit the change without that daemon ([`crate::membership::moving`]).
     pub(crate) fn follow(&self, committed: &Membership) {
         let links = self.links.lock();
         for (id, node) in committed.nodes() {

@@ -1,8 +1,8 @@
 //! Lets the commit index travel with the next entries.
 //!
-//! openraft tells a follower of each commit in a separate message, and the next entries wait for its answer. While
-//! writes follow one another closely, that message is held back for a moment, and dropped if entries come, because they
-//! carry the commit index too. Heartbeats are streams of one message, so they never wait.
+//! openraft tells a follower of each commit in a separate message, and the next entries wait for its answer. When
+//! writes come in quick succession, this module delays that message briefly. It drops the message if new entries
+//! arrive, because they carry the commit index too. Heartbeats are streams of one message, so they are never delayed.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use openraft::raft::AppendEntriesRequest;
 use portolan_store::raft::TypeConfig;
 use tokio::time::{Instant, timeout};
 
-/// If two append requests with entries are less than this apart, the link counts as busy. A request that only updates
-/// the commit index is then held briefly, so that the next entries can carry that update.
+/// The link to a follower counts as busy if two Raft append requests with entries are less than this apart. On a busy
+/// link, a request that only updates the commit index is held briefly. The next entries can then carry that update.
 const CLOSELY: Duration = Duration::from_millis(5);
 /// How long a Raft append request that only updates the commit index is held back, so that a request with new log
 /// entries can carry the update instead.

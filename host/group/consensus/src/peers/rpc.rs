@@ -39,7 +39,8 @@ pub struct AskError {
 pub enum AskTimeout {
     /// Waits this long for the answer.
     Answer(Duration),
-    /// Waits until the member has answered nothing at all for this long. For work that the member times out itself.
+    /// Times out only once the other member has answered no request at all for this long. Used for work on which that
+    /// member enforces its own timeout.
     Silence(Duration),
 }
 

@@ -99,7 +99,7 @@ impl Session {
         Some(removal)
     }
 
-    /// Returns when the caller's certificate is no longer accepted.
+    /// Waits until this member no longer accepts the TLS certificate of the connected peer.
     async fn outlives_its_certificate(&self, member: &Member) {
         match &self.certificate {
             Some(certificate) => member.core().group.tls.refuses(&certificate.chain).await,
@@ -108,7 +108,7 @@ impl Session {
     }
 }
 
-/// The last log id that the caller claims to have, according to its vote request or its append request.
+/// Extracts the id of the sender's last Raft log entry from a vote request or an append request.
 fn progress_in(frame: &Frame) -> Option<LogId> {
     match frame.kind {
         VoteRequest::<TypeConfig>::KIND | PreVote::KIND => {
@@ -119,7 +119,7 @@ fn progress_in(frame: &Frame) -> Option<LogId> {
             let request: AppendEntriesRequest<TypeConfig> =
                 postcard::from_bytes(&frame.body).ok()?;
             // An append request does not say where its sender's log ends. Use the lowest possible log id in the
-            // sender's term as a lower bound, which is safe because every leader appends an entry at the start of its
+            // sender's term as a lower bound. That is safe, because every leader appends an entry at the start of its
             // term.
             Some(LogId::new(request.vote.leader_id, 0))
         }
@@ -297,9 +297,8 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
 
 /// Fails unless this member may take part in the caller's election.
 ///
-/// A member that has lost its data directory no longer has the entries that it once acknowledged, and must not help to
-/// elect a candidate that lacks them. So a member votes only once it has the log entry that added it to the group, and
-/// with that entry all earlier ones.
+/// A member that has lost its data directory lacks log entries that it once acknowledged. It must not help to elect a
+/// candidate that also lacks them. So a member votes only once its log reaches the entry that added it to the group.
 fn may_elect(core: &Core, session: &Session) -> Result<(), Error> {
     if !eligibility::may_vote(core) {
         return Err(core.not_initialised());

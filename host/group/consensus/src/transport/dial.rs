@@ -44,9 +44,9 @@ pub(crate) fn is_untrusted(error: &io::Error) -> bool {
 
 /// Opens a connection and upgrades it to the peers' protocol.
 ///
-/// A member accepts only its own addresses and the names that it was configured with. A joining member may
-/// know it by another name, such as that of a service in front of all members. Then the request is repeated
-/// with the address behind that name.
+/// A member accepts requests only for its own addresses and its configured host names. A joining member may use another
+/// name, such as that of a service in front of all members. If that name is refused, the request is repeated with the
+/// IP address that it resolved to.
 ///
 /// The error is of the kind [`ErrorKind::Unsupported`] if the member only speaks TLS.
 pub(crate) async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Upgraded>> {

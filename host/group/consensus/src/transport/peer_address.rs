@@ -1,4 +1,4 @@
-//! The addresses at which a member is dialled, including its old one during a move.
+//! The addresses for connecting to a member. While a member moves to a new address, its old one is kept too.
 
 /// The current address of one member, and its earlier address during a move.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +38,8 @@ impl PeerAddress {
         self.earlier = Some(earlier).filter(|earlier| earlier != addr);
     }
 
-    /// Records that the member has answered at `addr`. An answer at its new address ends the move.
+    /// Records that another member has answered at `addr`. If that is its new address, its previous address is no
+    /// longer kept as a fallback.
     pub(crate) fn record_answer(&mut self, addr: &str) {
         if self.known == addr {
             self.earlier = None;

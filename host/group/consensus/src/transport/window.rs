@@ -1,8 +1,8 @@
 //! The send window of a connection: how much data may be in flight, and how fast the connection is.
 //!
-//! TCP fills the queue in front of the slowest link, and heartbeats would wait there for seconds. So, as in LEDBAT (RFC
-//! 6817), the window grows while receipts (acknowledgements of fragments) return about as fast as the fastest one did,
-//! and shrinks when they are late.
+//! Left alone, TCP fills the queue in front of the slowest link, and heartbeats would wait there for seconds. So the
+//! window follows the delay of receipts (acknowledgements of fragments), as in LEDBAT (RFC 6817). It grows while they
+//! return about as fast as the fastest one did. It shrinks when they are late.
 
 use std::collections::VecDeque;
 use std::time::Duration;

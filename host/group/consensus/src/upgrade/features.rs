@@ -1,9 +1,9 @@
 //! The group's feature level: a number that says which data formats may be written, because every member can read them.
 //!
-//! Members of two releases work together during a rolling upgrade. A release that brings documents, commands or files
-//! that its predecessor cannot read has a new feature level, and writes them only once the group has that level too.
-//! The leader raises the group's level when every member supports the next one. The level is never lowered: from then
-//! on, an older daemon refuses to start, and the group does not admit it.
+//! Members of two releases work together during a rolling upgrade. A release may add documents, commands or files that
+//! its predecessor cannot read. It then has a new feature level, and writes them only once the group has that level
+//! too. The leader raises the group's level when every member supports the next one. The level is never lowered. After
+//! a raise, an older daemon refuses to start, and the group does not admit it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,7 +35,8 @@ pub struct FeatureLevel {
 impl Document for FeatureLevel {}
 
 impl FeatureLevel {
-    /// Describes a level, with the oldest release that supports it as far as a member with these versions knows.
+    /// Describes the feature level `level`, with the oldest release that supports it. If this release does not know the
+    /// level, the release in `versions` is named.
     pub(crate) fn new(level: u32, versions: &Versions) -> Self {
         let index = level.saturating_sub(1) as usize;
         let release = FEATURES.get(index).copied();
@@ -61,8 +62,8 @@ impl FeatureLevel {
     }
 }
 
-/// The key, in the space `system`, of the feature level that the group's founder had. Groups founded by releases before
-/// 0.3.0 lack it.
+/// The store key, in the space `system`, for the feature level of the member that created the group. Groups created by
+/// releases before 0.3.0 do not have this key.
 pub const FOUNDED: &str = "founded";
 
 /// A kind of data that may be written only once every member can read it. Each belongs to a feature level.
@@ -73,7 +74,8 @@ pub enum Feature {
     /// Allows the records that protect the data of sharded clusters: handovers in progress, data losses, the process
     /// ids of masters, and the related events.
     ClusterSafety,
-    /// Allows storing the wanted voters during a membership change, and a member's address and progress at its removal.
+    /// Allows two things to be stored. One is the wanted set of voters during a membership change. The other is a
+    /// removed member's address and progress at the time of its removal.
     StoredVoterChange,
     /// Allows storing which addresses are left out of the DNS record for an ISP line, a site's `min_healthy`, and a
     /// service's `update_only`.
@@ -132,9 +134,9 @@ pub enum Feature {
     /// Allows storing three kinds of data: facts that identify a database server as a cluster's node, node settings
     /// that Portolan has overwritten, and the Sentinels that control a replica set.
     NodeIdentity,
-    /// Allows attributes on DNS records, and the plugins that support them. The same feature also covers three
-    /// unrelated fields in the store: the TTL that DNS clients receive, how long an unhealthy target has been silent,
-    /// and the data that a forced move of a site resource may lose.
+    /// Allows attributes on DNS records, and the plugins that support them. It also allows storing three unrelated
+    /// fields. One is the TTL that DNS clients receive. Another is how long a health check target has not answered. The
+    /// third is the data that a forced move of a site resource may lose.
     RecordAttributes,
     /// Allows watch-only mode, in which Portolan observes a cluster, zone, site resource or hook without acting on it.
     /// Also allows marking data as restored from a backup.
@@ -257,7 +259,8 @@ async fn raise_level(member: &Member) -> Result<(), Error> {
     let asked = links.iter().map(|(_, link)| link.hello(ANSWERS_WITHIN));
     let mut level = member.versions().features;
     for reply in join_all(asked).await {
-        // Do not raise the level while a member is down: it may come back with its old release.
+        // Do not raise the group's feature level while a member is down. That member may come back with its old
+        // release.
         let Ok(reply) = reply else { return Ok(()) };
         level = level.min(reply.versions.features);
     }

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The first release of each feature level, starting with level 1. [`crate::Feature`] says what each level adds.
 pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
-/// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is
-/// still spoken by the next release. Protocol 2 has the messages of protocol 1, and sends long ones in fragments.
+/// The oldest and the newest version of the member-to-member protocol that this daemon speaks. Each release still
+/// speaks the newest version of the release before it. Version 2 has the same messages as version 1, but splits long
+/// ones into fragments.
 const PROTOCOLS: (u8, u8) = (1, 2);
 
 /// What a member tells others about its version.

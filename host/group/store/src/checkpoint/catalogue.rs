@@ -17,8 +17,8 @@ use crate::raft::{LogId, StoredMembership};
 use crate::replay::VoidOps;
 
 const KEY: &[u8] = b"checkpoint";
-/// The sled key for the list of recent writes that had no effect, such as those whose guard failed. Older daemons do
-/// not update this list, so it names the log entry up to which it is valid.
+/// The sled key of a list of recent writes that had no effect, for example because their precondition failed. Older
+/// daemons do not update the list. So it records the log entry up to which it is valid.
 const VOID_KEY: &[u8] = b"void-ops";
 const VERSION: u8 = 1;
 /// The size of sled's page cache. It is small, because sled holds only the one entry that says which of the
@@ -93,8 +93,8 @@ impl Catalogue {
         (noted_at >= applied).then_some(void)
     }
 
-    /// Saves the list of recent writes that changed nothing, which must be skipped when the history for watches is
-    /// rebuilt from the log. The list reaches the disk with the next write of the checkpoint's metadata.
+    /// Saves the list of recent writes that changed nothing. The change history for watchers is rebuilt from the Raft
+    /// log, and must skip these writes. The list reaches the disk with the next write of the checkpoint's metadata.
     pub(super) fn note_void_ops(
         &self,
         applied: Option<LogId>,

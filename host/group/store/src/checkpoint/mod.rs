@@ -114,9 +114,9 @@ impl Checkpoint {
         self.entry.applied
     }
 
-    /// The recent write operations that changed no key, up to the checkpoint's last log entry. They are stored because
-    /// the Raft log alone does not show that a transaction's condition failed or that a delete found no key. `None` if
-    /// an older daemon wrote the checkpoint.
+    /// The recent write operations that changed no key, up to the checkpoint's last log entry. Examples are a
+    /// transaction whose condition failed, and a delete that found no key. They are stored because the Raft log alone
+    /// does not show these outcomes. `None` if an older daemon wrote the checkpoint.
     pub(crate) fn void_ops(&self) -> Option<VoidOps> {
         self.catalogue.void_ops(self.entry.applied)
     }
@@ -172,9 +172,9 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// If the last write of the checkpoint's metadata failed, writes the previous metadata again. The failed write may
-    /// still have reached the disk, and it points to data that the next commit overwrites, so a crash would leave a
-    /// corrupt checkpoint.
+    /// Writes the checkpoint's previous metadata again if the last metadata write failed. That failed write may still
+    /// have reached the disk. It points to data that the next commit overwrites. Without this step, a crash could leave
+    /// a corrupt checkpoint.
     fn withdraw_doubtful_entry(&mut self) -> Result<(), CheckpointError> {
         if self.is_in_doubt {
             self.enter(self.entry.clone())?;

@@ -37,7 +37,8 @@ impl Extent {
         self.bytes.max(MAGIC.len() as u64)
     }
 
-    /// Returns the valid part of the checkpoint's rows file as it is after one more frame of rows is appended.
+    /// Extends this valid part of the checkpoint's rows file by one appended frame of rows. Returns the new length and
+    /// chained checksum.
     fn and(self, frame: usize, crc: u32) -> Self {
         Self {
             bytes: self.start() + frame as u64,

@@ -61,9 +61,9 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Starts the thread that writes the changes of `store` to disk once per `interval`. `may_note_void_ops` says
-    /// whether all members support the checkpoint format that also lists operations that changed no key, such as those
-    /// of failed transactions.
+    /// Starts the thread that writes the changes of `store` to disk once per `interval`. A checkpoint can also list
+    /// operations that changed no key, such as those of failed transactions. `may_note_void_ops` says whether all
+    /// members support that format.
     ///
     /// # Errors
     /// When the system cannot start a thread.

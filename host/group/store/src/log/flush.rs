@@ -1,9 +1,8 @@
 //! Group commit: at most one fsync runs at a time, and requests that arrive meanwhile share the next one.
 //!
-//! `raft-log` fsyncs on its own thread, which calls back when it is done. That thread must never wait for
-//! the log's lock, because the lock's holder may be waiting for that thread. So only a caller that gets the
-//! lock without waiting begins an fsync, and every holder checks for new requests after it unlocks
-//! ([`SharedLog::with`]).
+//! `raft-log` runs each fsync on its own thread, and calls back from there. That thread must never wait for the log's
+//! lock, because the lock's holder may be waiting for that thread. So a caller starts an fsync only if it gets the lock
+//! without waiting. Every holder checks for new requests after it unlocks ([`SharedLog::with`]).
 
 #![expect(clippy::disallowed_methods, reason = "the log's thread measures the disk in real time")]
 
@@ -192,7 +191,7 @@ impl raft_log::Callback for PendingFsync {
 
 impl Drop for PendingFsync {
     fn drop(&mut self) {
-        // If requests still wait for this fsync, it never completed because the log's thread has ended. Requests that
+        // If requests still wait for this fsync, the log's thread has ended without completing it. The requests that
         // are queued for the next fsync must then fail too.
         let mut lost = std::mem::take(&mut self.waiters);
         let more = {

@@ -1,9 +1,9 @@
 //! The log's inventory, `log.json` beside the log's directory, which says what the log must contain.
 //!
-//! The log repairs by itself what a crash leaves behind: a last record that is cut short, and a file that was created
-//! and never used. Files that were removed or emptied look just the same, and the inventory tells these cases apart. It
-//! lists a file before anything in that file is acknowledged, which costs an fsync per file. Its other fields are
-//! updated about once a second, and describe what is already on disk.
+//! The log itself repairs what a crash leaves behind: a truncated last record, or a new file that was never used. But a
+//! removed or emptied file looks just like such harmless damage. The inventory tells the two apart. It lists each file
+//! before anything in that file is acknowledged, which costs one fsync per file. Its other fields are updated about
+//! once a second, and describe what is already on disk.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -243,7 +243,8 @@ impl InventoryWriter {
         LogStatus::of(log, files)
     }
 
-    /// Records that `status` is on disk. A new file is listed in `log.json` before this returns.
+    /// Records that the Raft log has been synced to disk up to the state `status`. If the log has a new file, that file
+    /// is listed in `log.json` before this returns.
     pub(super) fn on_disk(&self, status: LogStatus) -> io::Result<()> {
         let has_new_file = status.files.is_some();
         {

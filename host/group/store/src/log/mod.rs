@@ -1,8 +1,8 @@
 //! The Raft log: entries and votes, fsynced before they are acknowledged.
 //!
-//! The crate `raft-log` provides the file format, its checksums and its recovery. This module adds a group commit that
-//! turns many appends into one fsync (`flush`), a record encoding that tells a torn tail from a flipped bit (`codec`),
-//! and a recovery that knows what the log must contain (`inventory`, `open`, `tail`). `headroom` keeps appends from
+//! The crate `raft-log` provides the file format, its checksums and its recovery. On top of that, `flush` turns many
+//! appends into one fsync. `codec` encodes records so that a partly written last record can be told from a flipped bit.
+//! `inventory`, `open` and `tail` recover the log and check that nothing is missing. `headroom` keeps appends from
 //! failing on a full disk, and `reclaim` frees log space on a disk that is already full.
 
 mod codec;

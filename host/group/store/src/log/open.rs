@@ -28,7 +28,7 @@ pub struct Location {
     pub inventory: PathBuf,
     /// The member's data directory, for error messages.
     pub data: PathBuf,
-    /// Whether this member has had a log before.
+    /// Whether this member has had a Raft log before, so that a missing log is an error.
     pub must_exist: bool,
 }
 
@@ -96,8 +96,9 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     RaftLog::open(Arc::new(config))
 }
 
-/// Removes trailing log files that have no first record from the list `present`: a crash left them unused, and opening
-/// the log deletes them. If the inventory `known` lists such a file, it was in use, and is reported as lost instead.
+/// Returns the log files in `present`, without any trailing files that have no first record. A crash left those unused,
+/// and opening the log deletes them. But if the inventory `known` lists such a file, it was in use and is reported as
+/// lost.
 fn in_use(
     dir: &Path,
     known: &Inventory,

@@ -1,8 +1,8 @@
 //! Frees space in a log whose disk is too full to open it.
 //!
-//! A normal purge begins by writing a record, for which a full disk has no room. So the oldest log file is renamed to a
-//! marker whose name says how far to purge, and the purged files are removed first. Opening the log then writes the
-//! purge record, even after a crash in between.
+//! A normal purge begins by writing a purge record, but a full disk has no room for it. So the oldest log file is
+//! renamed to a marker, whose name says how far to purge. Then the purged files are removed. The record is written when
+//! the log is next opened, even after a crash in between.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,8 +18,8 @@ use super::inventory;
 use crate::files::sync_parent;
 use crate::raft::LogId;
 
-/// The name prefix of the marker file for a pending purge. The name ends with the last entry to purge, and the file is
-/// beside the log's directory.
+/// The name prefix of a marker file, which records that old Raft log entries are still to be purged. The rest of the
+/// name is the id of the last entry to purge. The file lies beside the log's directory.
 const MARKER: &str = "purge-";
 
 /// Removes the log files in `dir` that have only entries up to `covered`, which a durable checkpoint has. Returns the
@@ -54,8 +54,8 @@ fn last_before(file: &Path) -> Option<u64> {
     }
 }
 
-/// Appends the purge record that [`reclaim`] could not write when it deleted old Raft log files from the full disk, and
-/// removes the marker file that it left in `dir`.
+/// Completes a purge that [`reclaim`] began on a full disk. That function deleted old Raft log files, but had no room
+/// to write the purge record. This writes the record, and removes the marker file from `dir`.
 pub(super) fn finish(dir: &Path, log: &mut RaftLog<LogTypes>) -> io::Result<()> {
     for (marker, covered) in markers(dir)? {
         log.purge(StoredLogId(covered))?;

@@ -88,8 +88,8 @@ impl LogStore {
         self.log.with(|log| log.on_disk_size())
     }
 
-    /// The index up to which the log must be purged so that at most `kept` bytes of files remain. If that is
-    /// impossible, returns the last index before the file that is being written.
+    /// The log index up to which entries must be purged to shrink the log files to at most `kept` bytes. The file that
+    /// is being written is never purged. If it alone is too large, returns the last index before it.
     pub fn last_before(&self, kept: u64) -> Option<u64> {
         let stat = self.log.with(|log| log.stat());
         let (end, files) = (stat.open_chunk.global_end, &stat.closed_chunks);

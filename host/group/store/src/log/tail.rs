@@ -12,8 +12,8 @@ use super::flush::LogTypes;
 /// Disks write whole sectors of this size, or of a multiple of it.
 const SECTOR: usize = 512;
 
-/// Cuts off a last record whose end never reached the disk: the file has its full length, but holds only
-/// zeros from a sector boundary on. Returns whether there was such a record.
+/// Removes the log file's last record if its end never reached the disk. The file then has its full length, but holds
+/// only zeros from a sector boundary on. Returns whether there was such a record.
 ///
 /// `raft-log` itself cuts off a record that is too short, and zeros where no record begins.
 pub(super) fn cut_unwritten(path: &Path) -> io::Result<bool> {
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn a_record_is_unwritten_if_zeros_run_from_a_sector_boundary_to_its_end() {
         let record = |content: usize, zeros: usize| [vec![7; content], vec![0; zeros]].concat();
-        // The record begins at offset 100, so sector boundaries are 412 and 924 bytes into it.
+        // The log record begins at file offset 100. So the 512-byte disk sectors end 412 and 924 bytes into the record.
         assert!(is_unwritten(&record(412, 1), 100));
         assert!(is_unwritten(&record(400, 600), 100), "content may end in zeros");
         assert!(!is_unwritten(&record(400, 12), 100), "not across a border");

@@ -14,7 +14,8 @@ use super::{Location, LogStore};
 
 const ENTRIES: u64 = 12;
 
-/// Opens the log in `dir` without a `log.json` that says what it must contain.
+/// Opens the log in `dir` without checking that its files are complete. For that, it first deletes `log.json`, the list
+/// of expected files.
 fn open(dir: &Path) -> Result<LogStore, LogError> {
     let _ = std::fs::remove_file(dir.join("log.json"));
     open_known(dir, 1 << 20)

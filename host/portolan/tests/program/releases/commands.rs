@@ -70,8 +70,8 @@ fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
     ends.iter().map(|end| format!("{name}{end}")).collect()
 }
 
-/// The breaking changes: commands, flags and values that are gone, and arguments that an existing command newly
-/// requires.
+/// Lists the breaking changes between two releases' command lines. These are removed commands, flags and values, and
+/// new required arguments of existing commands.
 fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
     let is_of_root = |fact: &str| {
         let flag = fact.split_once(" --").map_or("", |(_, flag)| flag);

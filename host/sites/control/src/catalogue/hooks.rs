@@ -57,8 +57,8 @@ impl Hooks<'_> {
         put(&self.0.store, &hook.name, if_match, make).await
     }
 
-    /// Sends a hook's request, unless the hook is set to watch-only, which forbids calling it. That setting is read
-    /// from the stored hook, because a site's move plan has its own older copy.
+    /// Sends the HTTP request of a hook, or fails if the hook is set to watch-only. That setting is read from the
+    /// store, because `hook` may be an older copy from a site's move plan.
     pub(crate) async fn send(
         &self,
         hook: &Hook,

@@ -130,8 +130,8 @@ impl Resources<'_> {
         })
     }
 
-    /// Creates or replaces a site resource (such as a database). If `version` is given, the resource is validated
-    /// against that plugin instead of the running one.
+    /// Creates or replaces a site resource (such as a database). The resource is validated against the running version
+    /// of its plugin, or against `version` if that is given.
     pub async fn set(
         &self,
         given: SiteResource,
@@ -256,8 +256,8 @@ impl Resources<'_> {
             .collect())
     }
 
-    /// Validates all site resources that use a plugin against a version of that plugin, without any network request.
-    /// Returns the resources for which the version does not work, and why.
+    /// Checks whether the site resources that use a plugin would work with `version` of it. Makes no network request.
+    /// Returns each resource that would not work, with the reason.
     pub async fn try_plugin(
         &self,
         version: &Plugin,
@@ -271,8 +271,8 @@ impl Resources<'_> {
     }
 }
 
-/// Replaces each [`SET`] placeholder with the stored secret. A secret that was given for one plugin is not kept for
-/// another.
+/// Fills in the secrets of a site resource that a request gave as the placeholder [`SET`], using the stored ones.
+/// Stored secrets are not used if the plugin has changed.
 fn with_kept_secrets(
     mut given: SiteResource,
     known: Option<SiteResource>,

@@ -18,7 +18,8 @@ use crate::data::clusters::{SitedClusters, shard_name};
 /// The most disks that one request may test.
 const DISKS_AT_ONCE: usize = 64;
 
-/// Adds to `evidence` the conditions that a cluster's shards depend on in a site's loss, evacuation or return.
+/// Adds to `evidence` the conditions that must hold for a cluster's shards to get through the `scenario`. That is a
+/// site's loss, evacuation or return to service.
 pub(crate) fn add(
     evidence: &mut Evidence,
     (cluster_ref, cluster): (&ClusterRef, &Cluster),
@@ -61,8 +62,8 @@ pub(crate) fn add(
         let shard = &cluster.shards[outlook.index];
         let others = shard.nodes.iter().filter(|it| it.id != successor.id).filter(is_needed);
         let nodes = Vec::from_iter([*successor].into_iter().chain(others));
-        // Require that the replica to be promoted has a live replication link, except when a site returns to service.
-        // That operation itself waits until the site's former master has caught up.
+        // The replica to be promoted must have a live replication link. Skip this requirement when a site returns to
+        // service. The return itself waits until the site's former master has caught up.
         if change != SiteChange::Return {
             evidence.needs.push(Need {
                 kind: DependencyKind::Replication,

@@ -19,9 +19,11 @@ use crate::data::clusters::{SitedClusters, main_sites, shard_name};
 use crate::data::evidence;
 use crate::data::moves::relocation;
 
-/// How many clusters a forecast probes at a time, if the leader has no probe results for them.
+/// How many clusters are probed at a time to predict the effect of losing or moving a site. Only clusters for which the
+/// leader has no probe results are probed.
 const AT_ONCE: usize = 128;
-/// The total time that a forecast waits for probes of clusters for which the leader has no probe results.
+/// A prediction of a site's loss or move probes the clusters for which the leader has no probe results. This is the
+/// total time limit for those probes.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 pub(crate) async fn forecast(
@@ -46,8 +48,8 @@ pub(crate) async fn forecast(
             quorum,
             afresh,
         ));
-        // The timeout only affects clusters whose nodes must be probed first. For the others the future is ready at
-        // once, even if the time limit has passed.
+        // The timeout only affects clusters whose nodes must be probed first. The prediction for any other cluster is
+        // ready at once, so it is returned even after the deadline.
         (cluster_ref, cluster, timeout_at(deadline, unconstrained(outlooks)).await)
     });
     let asked: Vec<_> = asked.collect();
@@ -104,8 +106,8 @@ async fn outlooks(
     }
 }
 
-/// Checks that the database nodes that are expected to survive the loss of `site` really are elsewhere. Adds a warning
-/// to the predicted outcome of that loss for each node that has an address of `site`, and for nodes with no known site.
+/// Adds warnings to the prediction of what losing `site` would do. The prediction assumes that database nodes not
+/// assigned to `site` survive. Warns if such a node has an address of `site`, or has no known site.
 fn add_what_stays(
     forecast: &mut DataForecast,
     clusters: &SitedClusters,

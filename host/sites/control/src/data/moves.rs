@@ -21,8 +21,8 @@ const AT_ONCE: usize = 10;
 const RELINK: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// The relocation of masters that a site's evacuation or return calls for. `None` for a site's loss, or a drain of only
-/// its DNS traffic, in which no master is handed over.
+/// How database masters must move for a site's evacuation or return. `None` if the site is lost or only its DNS traffic
+/// is drained: no master is handed over then.
 pub(crate) fn relocation(scenario: &Scenario) -> Option<Relocation<'_>> {
     let (site, to) = (scenario.site.as_str(), scenario.to.as_deref());
     match scenario.change {
@@ -102,8 +102,8 @@ pub(crate) fn unless_deleted(
     }
 }
 
-/// Checks that a site's evacuation or return has moved all masters that it should, and that the masters accept writes.
-/// With `force`, a master may have stayed at an evacuated site, and a master that is known to be down is not tested.
+/// Checks that a site's evacuation or return has moved all the masters that it should. Also checks that the masters
+/// accept writes. With `force`, a master may remain at the evacuated site, and masters known to be down are not tested.
 pub(crate) async fn verify(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -141,8 +141,8 @@ pub(crate) async fn verify(
     stream::iter(tests).buffer_unordered(AT_ONCE).try_collect().await
 }
 
-/// Waits briefly until the leader has seen the former masters replicate from the new masters at `site`. Until then,
-/// they could not take over if that site failed or were evacuated. A replica that needs longer is reported as a risk of
+/// Waits briefly until the leader sees that the former masters replicate from the new masters at `site`. Before that,
+/// they could not take over if `site` failed or were evacuated. A replica that takes longer is reported as a risk for
 /// the site.
 pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(), SitesError> {
     let is_waiting = |shard: &Shard| {

@@ -16,8 +16,8 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_
 /// handover measures its own interruption.
 const SHORTEST: Duration = Duration::from_secs(1);
 
-/// Probes the shards that have a node at a site, and reports each write interruption repeatedly as it grows. Returns
-/// when none of those shards exists any more.
+/// Probes the shards that have a node at `site`, to measure how long they accept no writes. While such an interruption
+/// lasts, it is reported repeatedly with its growing length. Returns when none of those shards exists any more.
 pub(crate) async fn watch(
     shards: &Shards,
     cache: &ClusterCache,

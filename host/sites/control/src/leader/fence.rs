@@ -1,8 +1,9 @@
 //! Keeps a former leader from acting on a site's move plan.
 //!
 //! A member forwards its writes to the current leader. So a former leader that was paused in the middle of a step could
-//! move a master long after its plan was rolled back. To prevent that, each leader writes one key before its first
-//! step, and guards all writes of its steps with that key's revision, in DNS steering and clusters too.
+//! move a master long after its plan was rolled back. To prevent that, each new leader rewrites one key before its
+//! first step. Every write of a step succeeds only if that key is unchanged since. This includes the writes to DNS
+//! steering and clusters.
 
 use std::sync::Arc;
 
@@ -28,8 +29,9 @@ impl Document for Runner {}
 pub(crate) struct Fence(Revision);
 
 impl Fence {
-    /// Stores this member as the one that runs site evacuations and returns. The write is a compare-and-set on a
-    /// revision read before confirming leadership, so it fails if a newer leader has stored itself since.
+    /// Stores this member as the one that runs site evacuations and returns. It reads the record's revision, confirms
+    /// its leadership, and then writes with a compare-and-set. So the write fails if a newer leader has stored itself
+    /// meanwhile.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
         let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;

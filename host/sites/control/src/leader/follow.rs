@@ -14,8 +14,8 @@ use tokio::time::sleep;
 
 use crate::sites::Sites;
 
-/// How often DNS steering and cluster control tell each other at which sites the services and the masters are, while a
-/// DNS service is set to follow a cluster's masters. `RARELY` applies while none is.
+/// How often DNS steering and the cluster manager exchange the current sites of services and masters. Applies while
+/// some DNS service is set to follow a cluster's masters. Otherwise `RARELY` applies.
 const OFTEN: Duration = Duration::from_millis(200);
 const RARELY: Duration = Duration::from_secs(2);
 /// The pause after a failed handover. It may have stalled writes, so it is not retried at once.
@@ -48,8 +48,9 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     tokio::join!(exchanges, handovers);
 }
 
-/// Tells the database clusters which sites serve the DNS services that follow them, and tells DNS steering which sites
-/// host the clusters' masters.
+/// Passes placement data between DNS steering and the database clusters. A DNS service can follow a cluster, that is,
+/// point to the site of its masters. Each cluster learns which sites serve such services, and steering learns where the
+/// masters are.
 pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> {
     let (traffic, data) = (&sites.forecaster.traffic, &sites.forecaster.data);
     let followers = traffic.followers().await?;
@@ -67,8 +68,8 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
     Ok(followers)
 }
 
-/// After a cluster's associated DNS services have failed over to another site, hands the cluster's masters over to that
-/// site too. Returns true if a handover failed and client writes were paused.
+/// Moves a cluster's masters to the site to which its associated DNS services have failed over. Returns true if a move
+/// failed and client writes were paused.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
     let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {

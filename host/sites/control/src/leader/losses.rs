@@ -38,9 +38,9 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// Calls the hooks that are due after the loss of a site, and returns whether any such hook is defined. `known` holds
-/// the hooks that existed at the previous call, because a hook that is added while a site is down is not called for
-/// that loss.
+/// Calls the hooks that are due after the loss of a site. Returns whether any hook is defined for a site's loss.
+/// `known` holds the hooks that existed when this function last ran. It is needed because a hook that is added while a
+/// site is down is not called for that loss.
 async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<bool, SitesError> {
     let store = &sites.store;
     let hooks = store.list::<Hook>(Hook::KEYS, Stale).await?.into_iter().map(|it| it.document);
@@ -105,8 +105,8 @@ async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<boo
     Ok(!hooks.is_empty())
 }
 
-/// Whether everything that `phase` moves has left a site. For the traffic phase, that means its DNS lines. For other
-/// phases, it means its masters and its active resource instances.
+/// Whether one phase of a site's move is complete. For the traffic phase, the site must serve no ISP lines. For the
+/// other phases, it must have no database master and no active instance of a site resource.
 async fn has_left(sites: &Sites, site: &str, phase: Phase) -> Result<bool, SitesError> {
     let all = sites.forecaster.sites().await?;
     let SiteView { lines, nodes, .. } = find(&all, site)?;

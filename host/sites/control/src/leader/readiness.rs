@@ -13,8 +13,8 @@ use crate::forecaster::loss_of;
 use crate::sites::Sites;
 use crate::store::{READINESS, StoredReadiness};
 
-/// The pause before a new leader's first evaluation. It is short, because the leader may have been elected because a
-/// site has died.
+/// The pause before a new leader first evaluates whether each site could be lost safely. It is short, because the death
+/// of a site may have caused the election.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_secs(5);
 /// In a large installation, the pause between evaluations is this many times the duration of one evaluation, up to
@@ -79,9 +79,9 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     Ok(found)
 }
 
-/// Debounces a site's readiness, which says whether the site could be lost without an outage. Returns the value to
-/// store. A safe site becomes unsafe only after two evaluations in a row find risks, and is unknown (`None`) in
-/// between. The stored value is kept if the risks are the same.
+/// Decides which readiness to store for a site. Readiness says whether the site could be lost without an outage. A safe
+/// site becomes unsafe only after two evaluations in a row find risks. After the first one it is unknown (`None`). The
+/// stored value is kept if the risks are unchanged.
 fn settle(
     stored: Option<&Readiness>,
     last: Option<&Readiness>,

@@ -9,8 +9,8 @@ use portolan_types::{Message, ToMessage as _, message, now_ms};
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
 
-/// The minimum grace period for opening a missed maintenance window late. The grace period is the window's duration,
-/// clamped between this value and `MOST_GRACE_MS`. After that, nobody expects the maintenance any more.
+/// A maintenance window whose start was missed may still open late, within a grace period. That period is the window's
+/// duration, clamped between this value and `MOST_GRACE_MS`. After it, nobody expects the maintenance any more.
 const LEAST_GRACE_MS: u64 = 60_000;
 const MOST_GRACE_MS: u64 = 600_000;
 
@@ -52,8 +52,8 @@ async fn open(
         draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
-    // If a recurring maintenance window has missed several of its start times, report only one as missed and skip the
-    // rest. A start time that is recent enough for the window to still open late is not skipped.
+    // A recurring maintenance window may have missed several start times. Report only one as missed and skip the rest.
+    // Do not skip a start time within the grace period, because the window can still open late.
     let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
     let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
     sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)

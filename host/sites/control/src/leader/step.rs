@@ -27,8 +27,8 @@ pub(super) const CALL_ATTEMPTS: u32 = 3;
 /// How long the check step of an evacuation waits for a risk to clear. A new leader does not have all information at
 /// once.
 const CHECK_PATIENCE: Duration = Duration::from_secs(20);
-/// If the forecast for a site's move plan tested the DNS providers within this many milliseconds, the plan's initial
-/// check does not test them again.
+/// Before a site is moved, a dry run and then the move's first step both test the DNS providers. That step skips its
+/// test if the dry run's test is at most this many milliseconds old.
 const FRESH_MS: u64 = 10_000;
 /// An extra second on top of the TTL: resolvers count whole seconds, and may serve an answer during the second in which
 /// its TTL is 0.
@@ -193,9 +193,9 @@ impl<'a> StepRun<'a> {
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
-        // Store the new prediction of the plan's effects only if the plan has none yet, or if the risks in the stored
-        // one have cleared. Otherwise keep the prediction that the operator saw, because the plan's final report is
-        // compared with it.
+        // A plan to move a site has a stored prediction of its effects. Store the new prediction only if there is none
+        // yet, or if the stored one's risks have cleared. Otherwise keep the prediction that the operator saw, because
+        // the plan's final report is compared with it.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }
@@ -232,8 +232,8 @@ impl<'a> StepRun<'a> {
         let step = self.step();
         let until_ms = match step.until_ms {
             Some(until_ms) => until_ms,
-            // The step that verifies the DNS answers was skipped, so derive the wait for resolvers' caches from the
-            // forecast's TTLs.
+            // The step that verifies the DNS answers was skipped, so it set no time for resolvers' caches to expire.
+            // Derive that time from the TTLs in the stored prediction for this site move.
             None => {
                 let lines = self.sites.store.forecast(self.plan.id).await?.map(|it| it.lines);
                 let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();

@@ -24,8 +24,8 @@ use crate::progress::millis;
 use crate::sites::Sites;
 use crate::store::SPACE;
 
-/// The usual pause between two observations of a site resource's state. `ALERT` applies while another instance is about
-/// to become active.
+/// The usual pause between two polls of a site resource, such as a database that is active at one site. The shorter
+/// `ALERT` applies while another instance is about to become active.
 const CALM: Duration = Duration::from_secs(1);
 const ALERT: Duration = Duration::from_millis(200);
 /// A site resource (such as a database) is polled faster during an outage. After the outage has lasted this many
@@ -34,8 +34,8 @@ const ALERT_FOR_MS: u64 = 120_000;
 /// The minimum time, in milliseconds, between two writes of a site resource's observed state to the store, if only
 /// numbers or message texts in that state have changed.
 const FIGURES_EVERY_MS: u64 = 30_000;
-/// How long a site resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
-/// move. It is also the pause before the next such order.
+/// How long a resource, such as a database, must have no active instance before Portolan moves it to another site.
+/// Applies only if its `on_loss` is `automatic`. It is also the pause between two such moves.
 pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
 /// The time limit, in milliseconds, for starting a requested failover of a plugin-managed resource, such as a database.
 /// Attempts that fail before the plugin is called are retried until then.
@@ -154,8 +154,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
-    // Do not order a failover if the database has its own failover manager that will replace the lost primary. Naming a
-    // standby to promote would make that manager skip its checks of the standby's data.
+    // Do not order a failover if the database's own failover manager will replace the lost primary. An order names the
+    // replica to promote, and that manager would then skip its checks of the replica's data.
     let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
     let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
     if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
@@ -235,8 +235,8 @@ async fn conclude(
     result: Result<Option<Instance>, SitesError>,
 ) -> Result<(), SitesError> {
     let store = &sites.store;
-    // Confirm leadership before storing the result: every move fails on a leader that is cut off, and the next leader
-    // may succeed.
+    // Confirm leadership before storing the result of activating a resource's instance. On a leader that is cut off,
+    // every such attempt fails, while the next leader may succeed.
     store.member.confirm_leadership().await?;
     let (_, state) = states::load(&store.member, name).await?;
     if state.order.as_ref() != Some(order) {

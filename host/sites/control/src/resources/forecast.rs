@@ -27,7 +27,7 @@ const AT_ONCE: usize = 8;
 /// such as a database.
 const CANDIDATES: usize = 4;
 
-/// The assumptions under which a forecast is made.
+/// The assumptions for predicting what a site's loss or move does to databases and the like.
 #[derive(Clone, Copy)]
 pub(crate) struct Assumed<'a> {
     pub(crate) scenario: &'a Scenario,
@@ -41,12 +41,12 @@ pub(crate) struct Assumed<'a> {
 struct Outlook {
     evidence: Evidence,
     moved: Option<ResourceMove>,
-    /// The site of the site resource's active instance after the loss or move that is forecast.
+    /// The site at which the resource (such as a database) is predicted to be active after a site's loss or move.
     site: Option<String>,
 }
 
-/// Adds the site resources (such as external databases) to the forecast of the clusters. DNS steering treats each
-/// resource as a cluster with one shard.
+/// Adds the site resources (such as external databases) to `data`, the predicted effects of a site's loss or move on
+/// database clusters. DNS steering treats each resource as a cluster with one shard.
 pub(crate) async fn add(
     fleet: &Fleet,
     store: &SiteStore,
@@ -116,8 +116,9 @@ pub(super) fn successors<'a>(
     Some(standbys)
 }
 
-/// The first candidate among a site resource's standby instances for which the plugin reports no failed check, or else
-/// the first candidate. `None` if there is no candidate.
+/// Chooses the instance of a site resource (such as a database) that would take over. It is the first candidate for
+/// which the plugin reports no failed check. If there is no such candidate, the first one is chosen. `None` if
+/// `candidates` is empty.
 pub(super) async fn choose<'a>(
     handle: &Handle,
     candidates: &[&'a Instance],
@@ -161,9 +162,9 @@ pub(super) fn cannot_fence() -> Message {
     )
 }
 
-/// Parses the title of a check that a plugin reports, and returns the title without its suffix and how the result was
-/// obtained. The suffix ` (stated)` means declared by the operator, ` (read)` means read from a setting or status, and
-/// no suffix means tested.
+/// Splits the title of a plugin's check into the plain title and how the result was obtained. The suffix ` (stated)`
+/// means that the operator declared it. The suffix ` (read)` means that it was read from a setting or status. No suffix
+/// means that it was tested.
 fn grounds_of(topic: &str) -> (&str, Grounds) {
     let mut marks = [(" (stated)", Grounds::Stated), (" (read)", Grounds::Read)].into_iter();
     marks
@@ -289,8 +290,8 @@ impl Outlook {
         Ok(())
     }
 
-    /// Adds a warning to the forecast if a database instance must be outside the lost or evacuated site, but may not
-    /// be. That is the case if its site is unknown, or if its address belongs to that site.
+    /// Warns if a database instance might be in the site whose loss or evacuation is being predicted. That is so if the
+    /// instance's site is unknown, or if its address belongs to that site. Applies only if `must_be_elsewhere` is set.
     fn check_place(
         &mut self,
         name: &str,

@@ -17,8 +17,8 @@ use tokio::time::Instant;
 /// How long periodic checks cache a plugin's answer to whether a standby database server can take over.
 const REUSED: Duration = Duration::from_secs(15);
 
-/// The cache key for asking a plugin whether a standby server can take over: the standby's name, the site assumed lost,
-/// and the servers assumed lost.
+/// The cache key for a plugin's answer to "can this spare database instance take over?". It holds the instance's name,
+/// the site assumed lost, and the servers assumed lost.
 type Question = (String, Option<String>, Vec<String>);
 
 pub(crate) struct Handle {
@@ -105,8 +105,8 @@ impl Handle {
         }
     }
 
-    /// Asks the plugin whether the standby `target` could take over if the site `lost_site` and the instances `lost`
-    /// were down.
+    /// Asks the plugin that manages a resource, such as a database, whether the standby instance `target` could take
+    /// over. The question assumes that the site `lost_site` and the instances `lost` are down.
     pub(crate) async fn assess(
         &self,
         target: &str,
@@ -141,8 +141,8 @@ impl Handle {
         Ok(self.plugin.move_to(order).await.map_err(failed)?.may_lose_data)
     }
 
-    /// Why an instance of the site resource does not answer this member, or `None` if it does. Fails if this member
-    /// cannot observe the resource at all.
+    /// Returns why `instance` of this site resource (such as a database) does not answer this member. Returns `None` if
+    /// it answers. Fails if this member cannot observe the resource at all.
     pub(crate) async fn silence_of(
         &self,
         instance: &str,

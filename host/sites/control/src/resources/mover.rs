@@ -11,7 +11,8 @@ use super::forecast::{cannot_fence, choose, has_own_manager, may_lose_data, no_s
 use super::states;
 use crate::sites::Sites;
 
-/// How long an attempt waits to observe the result of a move. `LOOK_EVERY` is how often it checks.
+/// How long one attempt to move a site resource, such as a database, waits to see the result. `LOOK_EVERY` is how often
+/// it checks.
 const RESULT_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -31,7 +32,7 @@ pub(super) enum Terms {
 /// server.
 #[derive(Default)]
 pub(super) struct Progress {
-    /// The instance that the plugin was last asked to make active.
+    /// The instance of the resource (such as a database server) that the plugin was last asked to make active.
     pub(super) target: Option<Instance>,
     /// Whether the plugin has said that the move may lose data.
     pub(super) may_have_lost: bool,

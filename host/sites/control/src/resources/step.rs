@@ -30,7 +30,8 @@ pub(crate) async fn of_site(store: &SiteStore, site: &str) -> Result<Vec<String>
     Ok(here.map(str::to_owned).collect())
 }
 
-/// One attempt of the step of a site's move plan that makes another instance of a site resource active.
+/// Makes one attempt to switch a site resource (such as a database) to another instance. This is a step of a site's
+/// evacuation or return.
 pub(crate) async fn attempt(
     sites: &Sites,
     plan: &Plan,
@@ -40,8 +41,8 @@ pub(crate) async fn attempt(
     let (store, scenario, is_return) =
         (&sites.store, &plan.scenario, plan.direction() == Direction::Return);
     let (_, before) = states::load(&store.member, name).await?;
-    // When an evacuated site returns to service, skip a resource (such as a database) that the evacuation never asked
-    // its plugin to move. A broken plugin then cannot block the rollback of an evacuation.
+    // On a site's return, skip a resource (such as a database) that the evacuation did not try to move. A broken plugin
+    // then cannot block the rollback of an evacuation.
     if is_return && before.home.as_ref().is_none_or(|it| !is_same_site(&it.site, &scenario.site)) {
         return Ok(());
     }

@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout_at};
 /// How long one call waits for DNS steering to move the DNS lines. The caller retries after that.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Builds the record that tells DNS steering that a site is evacuated or has returned. `None` if that is already
-/// stored, or the site is unknown.
+/// Builds the stored document that tells DNS steering that a site is evacuated or back in service. `None` if the store
+/// already says so, or the site is unknown.
 pub(crate) fn document(snapshot: &SteeringSnapshot, scenario: &Scenario) -> Option<EvacuatedSite> {
     let code = |name: &str| snapshot.site(name).map(|it| it.code.clone());
     let current = snapshot.evacuated();

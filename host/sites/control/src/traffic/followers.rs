@@ -1,5 +1,5 @@
-//! Rates the sites for the DNS services that are set to stay with a cluster's masters, and stores at which sites those
-//! masters are.
+//! Some DNS services are set to run at the site of a cluster's masters. This module rates the sites for those services,
+//! and stores at which sites the masters are.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,16 +22,16 @@ const BATCH: usize = 500;
 
 type AllFollowers = BTreeMap<ClusterName, Followers>;
 
-/// Caches, for each cluster, the best sites for its masters, judged by the DNS services that must be at the same site
-/// as those masters. It is recomputed only when the DNS steering state changes.
+/// Caches the best sites for each cluster's masters. Some DNS services must be at the same site as the masters, and
+/// those services decide which sites are best. Recomputed only when the DNS steering state changes.
 #[derive(Default)]
 pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 
 impl FollowerCache {
     pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
         let mut snapshot = store.snapshot();
-        // If the DNS steering state is not loaded yet, load it now. With an empty state, no service would seem to use
-        // any cluster, and the stored records of which sites each cluster's masters should be at would be deleted.
+        // Load the DNS steering state now if that has not happened yet. With an empty state, no service would seem to
+        // use any cluster. The stored preferred sites of each cluster's masters would then be deleted.
         if snapshot.revision == Revision::ZERO {
             snapshot = Arc::new(store.current_snapshot().await?);
         }
@@ -58,8 +58,8 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
     each.collect()
 }
 
-/// How well a site suits the DNS services that are set to stay with a cluster's masters, counted in their ISP lines. A
-/// greater value is better.
+/// How well a site suits as the location of a database cluster's masters. Some DNS services send their clients to the
+/// masters' site. This counts their ISP lines that the site serves or could serve. A greater value is better.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Suitability {
     serves: usize,
@@ -128,8 +128,8 @@ pub(crate) async fn store_masters(
     Ok(())
 }
 
-/// Stores which sites host the masters of each cluster, for one batch of the clusters where that has changed. Returns
-/// `None` if there was nothing to store.
+/// Stores which sites host each cluster's masters. One call handles one batch of the clusters whose sites have changed.
+/// Returns `None` if there was nothing to store.
 async fn store_batch(
     store: &SteeringStore,
     sites: &DataSites,

@@ -1,7 +1,7 @@
-//! The DNS part of a forecast. `lines` finds the lines that the group would move, and `survivors` those that members
-//! would move without a quorum. `providers` checks that the providers would make the changes, and `outcome` collects
-//! the results. `records` finds fixed records, which do not move, and `objectives` checks the recovery objectives of
-//! services.
+//! Predicts what happens in DNS when a site is lost, evacuated or returned. `lines` finds the ISP lines that the Raft
+//! group would move to other sites. `survivors` finds those that members would move without a quorum. `providers`
+//! checks that the DNS providers would make the changes, and `outcome` collects the results. `records` finds fixed
+//! records, which do not move. `objectives` checks the recovery objectives of services.
 
 mod aliases;
 pub(crate) mod lines;
@@ -35,8 +35,8 @@ use crate::traffic::{nodes, spares};
 /// For how many milliseconds the forecast of which DNS lines move to other sites is reused while nothing but the time
 /// changes.
 const REUSED_MS: u64 = 60_000;
-/// The polling interval and the maximum number of polls while the prediction of a site's loss or move waits for the
-/// first health check results.
+/// The forecast of a site's loss or move polls for the first health check results. These are the polling interval and
+/// the maximum number of polls.
 const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
 
 pub(crate) struct TrafficForecaster {

@@ -28,7 +28,7 @@ pub(crate) fn sites(nodes: &[&PlacedNode]) -> Vec<String> {
     BTreeSet::from_iter(names).into_iter().cloned().collect()
 }
 
-/// The database nodes as they would be once their cluster has made these changes of master.
+/// Predicts the state of the database nodes after the master changes in `moves`.
 pub(crate) fn after(
     nodes: &[PlacedNode],
     scenario: &Scenario,

@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 
 /// The time limits of the read and of the writes with which a DNS provider is tested.
 const WITHIN: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(5));
-/// About how many requests the test writes at a DNS provider take. They are skipped if they would have to wait for the
-/// quota.
+/// The approximate number of API requests needed to test writing to a DNS provider. The test is skipped if these
+/// requests would have to wait for the provider's quota.
 const REQUESTS: u32 = 8;
 const QUOTA_WAIT: Duration = Duration::from_secs(1);
 /// The base pause before a failed test write to a DNS provider is retried. Several members run the test at once, and

@@ -31,7 +31,8 @@ pub struct SiteTraffic {
 }
 
 impl SiteTraffic {
-    /// Creates the interface on top of this member's DNS steering, which must be running for lines to move.
+    /// Creates the interface through which site moves control DNS traffic. It uses this member's DNS steering, which
+    /// must be running for ISP lines to move.
     pub fn new(steering: Arc<Steering>) -> Self {
         Self {
             forecaster: Arc::new(TrafficForecaster::new(Arc::clone(&steering))),

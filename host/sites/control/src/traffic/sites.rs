@@ -47,8 +47,8 @@ impl PlaceValues {
         self.here.iter().any(|it| text.contains(it))
     }
 
-    /// For how many more milliseconds resolvers may cache old answers of this zone that point to the site. To be safe,
-    /// a service's old answer with an unrecognized address is assumed to point to the site.
+    /// How many more milliseconds resolvers may cache this zone's old answers that point to the site. A service's old
+    /// answer may hold an address of no known site. To be safe, it counts as pointing to this site.
     pub(crate) async fn lingering_ms(
         &self,
         store: &SteeringStore,

@@ -18,9 +18,9 @@ use portolan_types::{Message, message, now_ms};
 /// uses their last results.
 const CHECKS_AT_ONCE: usize = 64;
 
-/// Returns the tests that show whether the standby sites are ready for the DNS failovers in `moves`. Each standby
-/// address gets one test per health check, or one generic test if it has no check. Its web pages are also compared with
-/// the active server's.
+/// Lists the tests that show whether the sites that take over in `moves` are ready for DNS failover. Each of their
+/// addresses gets one test per health check, or one generic test if it has no check. The web pages at each address are
+/// also compared with the active server's.
 pub(crate) fn needs(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
@@ -39,8 +39,8 @@ pub(crate) fn needs(
             .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
         let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
         for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
-            // Several services may have no health check of their own at this site. Test only the first of them, because
-            // the others would repeat the same check of the whole site.
+            // Services without a health check of their own at this site all use the site's check. So test only the
+            // first of those services.
             let is_checked = |service: &Service| service.check_at(&site.code).is_some();
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {

@@ -37,8 +37,8 @@ pub(crate) async fn verify(
         (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
         _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
     };
-    // Also verify services that had already left the site before the evacuation began, if the DNS provider still has
-    // their old records.
+    // Also verify services that moved away from the site before the evacuation began. This is needed only if the DNS
+    // provider still has their old records.
     let is_overdue = |service: &Service| {
         let owners = snapshot.owners.get(service.name.as_str());
         !written.is_empty()
@@ -73,7 +73,8 @@ pub(crate) async fn verify(
     Ok(longest)
 }
 
-/// The domain names whose records, as Portolan last wrote them to a DNS provider, contain one of a site's addresses.
+/// Returns the domain names that still point to one of a site's addresses. Judges by the records that Portolan last
+/// wrote to the DNS providers.
 async fn still_written(
     steering: &Steering,
     values: &PlaceValues,
@@ -104,8 +105,8 @@ pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duratio
     Ok(Duration::from_millis(longest_ms))
 }
 
-/// Selects the DNS services whose answers one step of a site's move verifies, among those that point to sites and not
-/// to database nodes.
+/// Selects the DNS services whose answers are verified in one step of a site's evacuation or return. It covers only
+/// services that point to sites, not those that point to database nodes.
 struct Selection<'a> {
     snapshot: &'a SteeringSnapshot,
     scenario: &'a Scenario,
@@ -139,9 +140,9 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // When a site returns to service, the DNS answers of a service that follows database masters are normally
-            // verified after the masters move. If the masters are split between sites, the service's records can move
-            // back earlier, so also verify them in the phase that moves DNS traffic.
+            // Some services point their DNS records at the site of their database masters. When a site returns to
+            // service, their answers are normally verified after the masters have moved. But if the masters are split
+            // between sites, the records can move back earlier. So verify them in the phase that moves DNS traffic too.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

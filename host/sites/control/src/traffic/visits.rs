@@ -36,8 +36,8 @@ const FORGOTTEN: Duration = Duration::from_secs(86_400);
 /// The most differences between a standby and the active web server that one test result shows.
 const SHOWN: usize = 8;
 
-/// Returns the tests that compare each standby web server with the active server that it would replace in the DNS
-/// failovers `moves`. Addresses without a health check are skipped.
+/// Returns the tests to run for the predicted DNS failovers `moves`. Each test compares a standby web server with the
+/// active server that it would replace. Addresses without a health check are skipped.
 pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
     let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
     for moved in moves {
@@ -163,8 +163,8 @@ impl Visits {
         let before = self.0.lock().get(&key).map(|it| it.1.clone()).unwrap_or_default();
         let scheme = before.scheme.filter(|_| effort < Effort::Full);
         let mut found = ports::compare(visitor, pair, host, scheme).await;
-        // If the number of differences between the standby and the active server has changed, compare them once more. A
-        // single bad response must neither raise an alert nor clear one.
+        // This compares the HTTP responses of a standby server with those of the active server. If the number of
+        // differences has changed, compare once more. A single bad response must neither raise an alert nor clear one.
         if effort == Effort::Routine && found.differences.len() != before.differences.len() {
             found = ports::compare(visitor, pair, host, scheme).await;
         }

@@ -117,8 +117,8 @@ impl Session {
     }
 }
 
-/// The host name for `EHLO`. Relays refuse an IP address, a single label or a local name, so the sender's domain
-/// replaces those.
+/// The host name for the SMTP `EHLO` command. Mail relays refuse an IP address, a name without dots, and a local name.
+/// In those cases the sender's domain is used instead.
 fn greeting(host: &str, domain: &str) -> String {
     let is_plain = host.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
     let is_public = host.rsplit_once('.').is_some_and(|(_, top)| {

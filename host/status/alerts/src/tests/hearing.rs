@@ -1,4 +1,4 @@
-//! Which messages a webhook gets over time.
+//! Tests which alert messages a webhook gets over time.
 
 use std::collections::BTreeMap;
 

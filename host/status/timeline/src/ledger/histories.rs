@@ -30,9 +30,9 @@ impl Ledger {
         self.conditions.get(subject).copied()
     }
 
-    /// Records that a service, site, line or shard is up, down or in another `condition` from `at_ms` on. The time may
-    /// be in the past, or in the future, such as when cached DNS answers expire. A subject's first record is dated no
-    /// earlier than now.
+    /// Records that a subject (a service, site, line or shard) is in the state `condition` from `at_ms` on. That time
+    /// may be in the past. It may also be in the future, such as when cached DNS answers expire. A subject's first
+    /// record is dated no earlier than now.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
         let at_ms = self.recorded(at_ms);
         let at_ms = match self.conditions.get(subject) {
@@ -47,7 +47,8 @@ impl Ledger {
     }
 
     /// Records that a service, site, line or shard is in the state `condition` now. Does nothing if its latest record
-    /// has that state, even if that record is post-dated, such as a recovery that waits for DNS caches to expire.
+    /// already has that state. That record may be dated in the future, such as a recovery that waits for DNS caches to
+    /// expire.
     pub fn keep(&mut self, subject: &Subject, condition: Condition) {
         if self.condition(subject) != Some(condition) {
             self.set(subject, self.now_ms, condition);
@@ -73,8 +74,8 @@ impl Ledger {
         self.changed_histories.entry(subject.clone()).or_insert_with(stored)
     }
 
-    /// Deletes the availability history of each service, site, line or shard of this kind whose name begins with
-    /// `prefix`, unless it `exists`.
+    /// Deletes the availability histories of services, sites, lines or shards that are gone. Looks only at those of
+    /// this `kind` whose name begins with `prefix`. `exists` says which ones to keep.
     pub fn retain(&mut self, kind: SubjectKind, prefix: &str, exists: impl Fn(&str) -> bool) {
         let subjects = self.conditions.range(Subject(kind, prefix.to_owned())..).map(|it| it.0);
         let subjects = subjects.take_while(|it| it.0 == kind && it.1.starts_with(prefix));

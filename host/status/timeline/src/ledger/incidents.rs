@@ -1,9 +1,9 @@
 //! Groups failures into incidents.
 //!
-//! A failure joins an open incident at the same site or host in three cases: the whole site is down; the failure and
-//! the incident began at about the same time; or the incident's failures have all ended, and its cause is of the same
-//! category as the new failure, such as database or site. A shard that refuses writes or has lost writes also joins an
-//! incident that involves its cluster and began at about the same time.
+//! A failure joins an open incident at the same site or host in three cases. First, the whole site is down. Second, the
+//! failure and the incident began at about the same time. Third, the incident's failures have all ended, and its cause
+//! has the same category (such as database or site) as the new failure. A shard that refuses or has lost writes can
+//! also join an incident that involves its cluster. Both must have begun at about the same time.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ use crate::incident::{Incident, StepKind, span};
 
 /// How many problems an incident lists as still wrong.
 const STILL_WRONG: usize = 10;
-/// A cause counts as flapping if this many incidents with it have ended within this many milliseconds.
+/// A number of incidents and a period in milliseconds. An incident's cause counts as flapping if that many incidents
+/// with the same cause ended within the period.
 const FLAPS: (usize, u64) = (2, 600_000);
 
 /// A failure that begins or joins an incident.
@@ -27,7 +28,7 @@ pub struct Fault {
     /// seen healthy.
     pub trouble: Trouble,
     pub detected_ms: u64,
-    /// Where the failure is: the site, in lower case, or else the host.
+    /// Where the failure is: the site's name in lower case, or the host if no site is known.
     pub place: String,
     /// The cluster and the index of the shard, if the failure is in a shard.
     pub shard: Option<(String, usize)>,

@@ -18,8 +18,8 @@ const MAX_INCIDENTS: usize = 1_000;
 /// the entries is slow, because it decodes each one.
 const COUNTED_AFTER: u64 = 1_000;
 
-/// Which of the two limits in [`MAX_ENTRIES`] applies to a timeline entry. Returns 0 for operators' changes and for the
-/// DNS provider updates that accompany them, and 1 for everything else.
+/// Returns the index of the limit in [`MAX_ENTRIES`] that a timeline entry counts against. It is 0 for operators'
+/// changes and the DNS provider updates that accompany them. It is 1 for everything else.
 fn share_of(entry: &Entry) -> usize {
     usize::from(entry.kind != EntryKind::Change && entry.event != Entry::RECORDS_SENT)
 }

@@ -1,8 +1,8 @@
 //! The timestamps of the timeline, which keep increasing even if the system clock is set back.
 //!
-//! After the system clock is set back, the timeline's own clock is ahead of it. The timeline's clock then runs only
-//! during incidents and briefly after each record, so that outages keep their true lengths. At other times it pauses to
-//! let the system clock catch up. Timestamps written while the system clock was far ahead are corrected.
+//! If the system clock is set back, the timeline's own clock is ahead of it. The timeline's clock then pauses, so that
+//! the system clock can catch up. It still runs during incidents and briefly after each record, so that outages keep
+//! their true lengths. Timestamps that were written while the system clock was far ahead are corrected.
 
 use bytes::Bytes;
 use portolan_consensus::State;
@@ -19,13 +19,13 @@ use crate::keys::{self, SPACE};
 /// How far the timeline's time may be ahead of the system clock before the clock counts as set back. The clocks of two
 /// leaders may differ by this much, and one update of the timeline may take this long.
 const SLACK_MS: u64 = 10_000;
-/// After the system clock is set back, the timeline's own clock pauses until the system clock has caught up. Even then,
-/// the timeline's clock runs for this many milliseconds after each new record, so that alerts that wait on a timer are
-/// sent.
+/// How long the timeline's own clock keeps running after each new record, in milliseconds. This matters after the
+/// system clock is set back: the timeline's clock then pauses until the system clock has caught up. The extra running
+/// time lets alerts that wait on a timer be sent.
 const AFTERMATH_MS: u64 = 120_000;
-/// After the system clock is set back, the timeline's own clock is ahead of it. An event timestamp that is within this
-/// many milliseconds of the system clock is then moved forward by the gap between the two clocks. One hour is enough
-/// for events that are reported late, and for most times at which cached DNS answers expire.
+/// After the system clock is set back, the timeline's own clock is ahead of it. Event timestamps are then moved forward
+/// by that gap, if they are within this many milliseconds of the system clock. One hour covers events that are reported
+/// late, and most expiry times of cached DNS answers.
 const NEAR_MS: u64 = 3_600_000;
 /// The furthest that an event's timestamp may lie in the future, in milliseconds. An outage's end is post-dated by the
 /// DNS TTL, but never by this much.

@@ -48,8 +48,8 @@ impl Ledger {
         self.open.values().filter(|it| it.incident.is_some())
     }
 
-    /// Sets the current problems that belong to no incident, and adds timeline entries for those that have begun or
-    /// ended.
+    /// Replaces the set of current problems that are not part of an incident. Adds a timeline entry for each one that
+    /// has begun or ended.
     pub fn set_troubles<'a>(&mut self, troubles: impl Iterator<Item = &'a Trouble>) {
         let (mut present, mut entries) = (BTreeSet::new(), BTreeMap::<_, Vec<Entry>>::new());
         for trouble in troubles {
@@ -114,8 +114,8 @@ impl Ledger {
         Some(open)
     }
 
-    /// Removes the failure records that are still marked as ongoing although the incident that they belong to has
-    /// ended. Such records are left over if a leader died after closing the incident and before removing them.
+    /// Removes leftover records of ongoing failures whose incident has already ended. They remain if a leader dies
+    /// between closing the incident and removing them.
     pub(super) fn drop_orphans(&mut self) {
         let is_open = |number| self.cases.get(&number).is_some_and(|it| it.is_open());
         let orphans = self.faults().filter(|it| !it.incident.is_some_and(is_open));

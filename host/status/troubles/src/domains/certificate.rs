@@ -15,8 +15,8 @@ const DAY_S: u64 = 24 * HOUR_S;
 /// is not reported for a whole year.
 const EARLIEST_S: u64 = 30 * DAY_S;
 
-/// A certificate is reported in the last `1 / LAST_OF` of its lifetime. Renewal tools act earlier, when a third is
-/// left, whether that is hours or months.
+/// A certificate is reported as expiring in the last `1 / LAST_OF` of its lifetime. Renewal tools act earlier, when a
+/// third of the lifetime is left, whether that is hours or months.
 const LAST_OF: u64 = 10;
 
 /// The problem with this member's certificate, if there is one.

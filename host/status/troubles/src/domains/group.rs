@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::store;
 use crate::report::{Report, Reports};
 
-/// A member counts as silent after this long. This spans many heartbeat intervals, even between distant members.
+/// A member that has not answered for this long is reported as unresponsive. This spans many heartbeat intervals, even
+/// between distant members.
 pub(crate) const SILENT_AFTER_MS: u64 = 10_000;
 /// A member counts as behind once it has lacked committed entries for this long. The value equals the longest time that
 /// the leader waits for a write to reach a majority.

@@ -8,8 +8,8 @@ use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 use super::group::best_report;
 use crate::report::{Report, Reports};
 
-/// A heartbeat interval must be at least this many round trips long, so that a broken connection to a member can be
-/// reopened within one interval.
+/// The Raft heartbeat interval must be at least this many network round trips long. A broken connection to a member can
+/// then be reopened within one interval.
 const ROUND_TRIPS: u64 = 4;
 
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {

@@ -93,7 +93,7 @@ pub(crate) fn evacuated(site: &str) -> Trouble {
     Trouble::new(TroubleKind::SiteEvacuated, site, text)
 }
 
-/// The notice that a plan is evacuating a site or returning it to service. The notice stays while the plan is halted,
+/// The notice that a site is being evacuated or returned to service. It stays while the plan for that move is halted,
 /// so webhooks get "resolved" only when the plan ends.
 pub(crate) fn moving(plan: &Plan) -> Trouble {
     let (id, site) = (plan.id, &plan.scenario.site);

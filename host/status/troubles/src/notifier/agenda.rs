@@ -23,11 +23,12 @@ pub(crate) const LINE_MOVED: &str = "line-moved";
 /// The maximum number of characters sent for each line of an incident's details.
 const DETAIL: usize = 400;
 
-/// The current problems and incidents. Where a field is `None`, those problems could not be read, and their alarms stay
-/// unchanged.
+/// The current problems and incidents, as input for alerting. A field is `None` if its problems could not be read.
+/// Their alarms then stay unchanged.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// The problems that DNS steering has found, and that have already passed its confirmation delay.
+    /// The problems that DNS steering has found. It lists a problem only once that has lasted long enough to be
+    /// confirmed.
     pub(crate) confirmed: Vec<Trouble>,
     /// The problems that affect whole sites. `None` if they could not be read.
     pub(crate) sites: Option<Vec<SiteAlarm>>,
@@ -48,14 +49,15 @@ pub(super) struct ReportedAlarms {
 
 impl Document for ReportedAlarms {}
 
-/// An incident, or a notice of an automatic action outside any incident. Either is sent to webhooks even if it has
-/// already ended.
+/// Something to report to webhooks: an incident, or an automatic action that belongs to no incident. It is reported
+/// even if it has already ended.
 struct Occasion<'a> {
     id: String,
     announcement: u32,
     condition: Condition,
     case: Option<&'a Case>,
-    /// The store revision at which the incident or the notice of an automatic action ended, if it has.
+    /// The store revision at which the reported event ended; `None` while it lasts. The event is an incident, or a
+    /// notice of an automatic action.
     ended: Option<Revision>,
 }
 
@@ -80,8 +82,8 @@ pub(super) struct Agenda<'a> {
     added: Revision,
     context: Context,
     findings: &'a Findings,
-    /// Maps each alarm to the incident or automatic action that it reports. If several match an alarm, the oldest one
-    /// not yet sent to the webhook is chosen, or the newest if all have been sent.
+    /// Maps each alarm to the incident or automatic action that it reports. If several match, the oldest one that the
+    /// webhook has not been sent is chosen. If it has been sent all of them, the newest is chosen.
     occasions: BTreeMap<Identity, Occasion<'a>>,
 }
 
@@ -210,8 +212,8 @@ impl<'a> Agenda<'a> {
         let is_own = |it: &Trouble, risks| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
-                // Do not send a separate alarm for a problem that is reported as an incident. The exception is an alarm
-                // that the webhook already has: keep it open until the incident replaces it.
+                // This problem is reported as an incident, so it needs no separate alarm. But if its alarm has already
+                // been sent to the webhook, keep that alarm open until the incident replaces it.
                 true => {
                     is_told
                         && !self

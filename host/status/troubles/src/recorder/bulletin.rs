@@ -14,8 +14,8 @@ use portolan_types::{Trouble, age_ms, now_ms};
 
 use super::services::Services;
 
-/// How long a problem still counts as part of its incident after the timeline recorder saw it end, in milliseconds. The
-/// delay is needed because the status report and the checks of each site's failover readiness notice the end later.
+/// How long an ended problem still counts as part of its incident, in milliseconds. The timeline recorder sees the end
+/// first. The status report and the checks of each site's failover readiness notice it later.
 const LINGERS_MS: u64 = 60_000;
 /// While an incident is still changing, alerts that a site lacks working failover are held back. This is the longest
 /// such delay, in milliseconds.
@@ -46,8 +46,8 @@ impl Bulletin {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
 
-    /// Whether a "no standby" risk is merely the result of a service failure that an incident already reports. The
-    /// risk's subject may be the service or one of its sites.
+    /// Whether a "no standby" risk (no spare site can take over) only follows from a service failure that an incident
+    /// already reports. The risk may be about the service or about one of its sites.
     fn follows_from_failed_service(&self, risk: &Risk) -> bool {
         let subject = risk.subject.as_str();
         let runs_there = |service: &str| {
@@ -97,8 +97,8 @@ impl Bulletin {
 #[derive(Default)]
 pub(super) struct Editor {
     last: Option<Arc<Bulletin>>,
-    /// The problems that are root causes of incidents, each with the time until which it is remembered after it has
-    /// ended.
+    /// The problems that are root causes of incidents. Each has an expiry time, so that it is remembered for a while
+    /// after it ends.
     causes: BTreeMap<Identity, u64>,
     explained: BTreeMap<Identity, u64>,
     /// The next time at which the list of incidents for webhooks must be rebuilt, to drop a problem that ended a while
@@ -130,9 +130,9 @@ impl Editor {
         if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
             return Arc::clone(last);
         }
-        // A webhook is not told of incidents that ended before the webhook was added. Which came first is decided by
-        // comparing store revisions. For an incident that ended under an earlier leader, use the revision of the
-        // timeline's last write as its end.
+        // A webhook is not told of incidents that ended before the webhook was added. Store revisions decide which came
+        // first. If an incident ended under an earlier leader, take the revision of the timeline's last write as its
+        // end.
         let (last, earlier) = match &self.last {
             Some(last) => (Arc::clone(last), revision),
             None => (Arc::default(), ledger.revision()),

@@ -29,8 +29,8 @@ pub(super) fn listed(names: &[Message]) -> Message {
 pub(super) struct Situation<'a> {
     pub(super) case: &'a Case,
     pub(super) faults: &'a [&'a OpenTrouble],
-    /// The clusters and plugin-managed databases that cannot accept writes now, whether this incident or another is the
-    /// cause.
+    /// The clusters and plugin-managed databases that cannot accept writes now. This includes those that are affected
+    /// by another incident.
     pub(super) unwritable: &'a BTreeSet<String>,
     pub(super) services: &'a Services,
     pub(super) snapshot: &'a SteeringSnapshot,
@@ -101,8 +101,8 @@ impl Situation<'_> {
         names.filter_map(|it| self.service(it.as_ref()).map(known_as)).collect()
     }
 
-    /// Appends an empty placeholder to `names` for each affected service whose name was not stored. A message that
-    /// shows the first names and counts the rest then has the right count.
+    /// An incident stores only some names of its affected services. This appends an empty placeholder to `names` for
+    /// each of the others. A message that lists the first names and counts the rest then has the right count.
     fn with_unnamed(&self, mut names: Vec<Message>) -> Vec<Message> {
         if names.len() >= NAMED {
             let incident = &self.case.incident;
@@ -176,7 +176,7 @@ impl Situation<'_> {
         let failed_over = BTreeSet::from_iter(incident.failed_over.iter().map(String::as_str));
         let (mut sites, [mut moved, mut switched, mut interrupted]) =
             (BTreeSet::new(), <[Vec<Message>; 3]>::default());
-        // Skip the services that are down now: another incident's headline reports them.
+        // Skip the services that are still down. They appear in the headline of another incident.
         let served = incident.service_names.iter().filter(|it| !self.services.is_stranded(it));
         for service in served.filter_map(|it| self.service(it)) {
             let name = service.name.as_str();

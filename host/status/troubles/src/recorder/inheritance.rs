@@ -1,8 +1,8 @@
 //! Tracks, on a follower, which sites served each line when the timeline was last written.
 //!
-//! The earlier assignment of lines to sites tells a new leader which clients got the address of a dead server. The
-//! current assignment cannot: the new leader may move lines before it first records, and the old leader may have died
-//! before recording a move.
+//! A new leader needs the earlier assignment of ISP lines to sites, to tell which clients got a dead server's address.
+//! The current assignment cannot tell that. The new leader may have moved lines before its first write to the timeline.
+//! The old leader may also have died before it recorded a move.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use crate::monitor::Domains;
 /// How many changes in the assignment of DNS lines to sites are remembered, and for how many milliseconds.
 const REMEMBERED: (usize, u64) = (16, 3_600_000);
 
-/// The latest changes of the sites that serve DNS lines, oldest first: the snapshots before and after each change, and
-/// its time.
+/// The latest moves of DNS lines between sites, oldest first. Each entry has the steering state before the move, the
+/// state after it, and the time.
 pub(super) type FormerOwners = Vec<(Arc<SteeringSnapshot>, Arc<SteeringSnapshot>, u64)>;
 
 #[derive(Default)]
@@ -32,8 +32,8 @@ pub(super) struct Inheritance {
 }
 
 impl Inheritance {
-    /// Removes and returns the saved DNS steering state as of the timeline's last write. A new leader calls this to
-    /// find the changes that are not recorded yet.
+    /// Removes and returns the saved snapshot of the DNS steering state. The snapshot dates from the last write to the
+    /// event timeline. A new leader uses it to find the changes that the timeline still lacks.
     pub(super) fn take(&self) -> Option<Arc<SteeringSnapshot>> {
         self.recorded.lock().take().map(|it| it.0)
     }

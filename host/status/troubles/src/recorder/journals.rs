@@ -285,9 +285,9 @@ fn records_sent(zone: &str, sent: &[HistoryEntry]) -> Entry {
     Entry::new(sent[0].at_ms, (EntryKind::Record, Entry::RECORDS_SENT), zone, text)
 }
 
-/// Returns timeline entries for the operators' changes in the audit entries at `keys`, skipping those already copied to
-/// the timeline. What was copied is tracked by store revision rather than time, because members store audit entries
-/// with a delay.
+/// Converts the audit entries at `keys` to timeline entries, if they record an operator's change. Skips those that were
+/// already copied to the timeline. Progress is tracked by store revision and not by time, because members store audit
+/// entries with a delay.
 fn changes(ledger: &mut Ledger, state: &State, keys: &[String]) -> Vec<Entry> {
     let (space, prefix) = Source::Audit.keys();
     let copied = (!keys.is_empty()).then(|| ledger.copied(space, prefix, Revision::ZERO)).flatten();

@@ -100,8 +100,8 @@ impl Members {
     }
 }
 
-/// The failure to record in an incident for a member that does not answer. `None` if the member has left the group or
-/// is at an evacuated site.
+/// Describes a member that does not answer, as a failure to record in an incident. Returns `None` if the member has
+/// left the group or is at an evacuated site.
 async fn fault(domains: &Domains, id: MemberId, heard_ms: u64, detected_ms: u64) -> Option<Fault> {
     let address = domains.member.addresses().remove(&id)?;
     if domains.sites.status().await.is_ok_and(|it| evacuated_members(&it).contains(&id)) {

@@ -9,8 +9,8 @@ use portolan_types::{Message, message};
 
 use super::effects::{known_as, listed};
 
-/// The DNS lines that moved between sites in one update of the timeline. Each move has the affected services, and a
-/// flag that is set if a policy or preference, not a failure, may have caused it.
+/// The DNS lines that moved between sites in one update of the timeline. Each move has the affected services and a
+/// flag. The flag is set if the cause may be a policy or preference rather than a failure.
 #[derive(Default)]
 pub(super) struct Moves(BTreeMap<LineMove, (Vec<Message>, bool)>);
 

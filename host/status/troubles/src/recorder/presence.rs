@@ -64,8 +64,9 @@ impl Presence {
         *self.last.lock() = LastLeader { leader: Some(member.id()), until_ms: at_ms };
     }
 
-    /// Call this when the member becomes the leader. The previous leader counts as lost if it was silent for the
-    /// election timeout, because only a handover starts an election sooner.
+    /// Returns when this member became the leader, and whether the previous leader was lost. Call it on becoming the
+    /// leader. The previous leader counts as lost if it was silent for the whole election timeout. Only a planned
+    /// handover starts an election sooner.
     pub(super) fn takeover(&self, member: &Member) -> Takeover {
         let (LastLeader { leader, until_ms }, at_ms) = (self.last(member), now_ms());
         let (_, (_, election_ms)) = member.timing();

@@ -13,14 +13,14 @@ use super::shards::{EndedStall, FIRST_PROBES_MS, Stall};
 use crate::domains::sites::of_resource;
 
 pub(super) struct Resources {
-    /// The start and end, in milliseconds, of the period before this member became the leader during which no leader
-    /// was monitoring the site resources (such as databases).
+    /// The gap before this member became the leader, in which no leader monitored the site resources (such as
+    /// databases). Holds its start and end, in milliseconds.
     blind: (u64, u64),
     seen: BTreeMap<String, ResourceState>,
     /// The site resources whose plugin reports an active instance and no error.
     pub(super) observed: BTreeSet<String>,
-    /// The sites at which an instance of a plugin-managed resource, such as a database's primary, has stopped being
-    /// active so recently that this does not count as an outage yet.
+    /// The sites where a plugin-managed resource, such as a database, has just lost its active instance. The loss is
+    /// too recent to count as an outage yet.
     pub(super) doubts: BTreeSet<String>,
 }
 
@@ -96,8 +96,8 @@ impl Resources {
         ledger.begin_as(Fault { trouble, detected_ms: ledger.now_ms(), place, shard }, brief);
     }
 
-    /// For a site resource with an active instance, returns the write interruption that has just ended, if any. Every
-    /// switch of instance counts as an interruption, however short.
+    /// Returns the period without writes that has just ended for a site resource, such as a database, if there was one.
+    /// The resource must have an active instance. Every switch of instance counts as such a period, however short.
     fn end(
         &self,
         ledger: &mut Ledger,

@@ -47,7 +47,7 @@ pub(super) struct Findings<'a> {
 pub(super) struct Victims {
     /// The services that have no healthy server to move to.
     pub(super) stranded: Vec<String>,
-    /// Whether any service that has no healthy server to move to is down for all of its clients, not only for some.
+    /// Whether at least one service in `stranded` is down for all of its clients, not only for some.
     pub(super) is_total: bool,
     /// The services whose new records the name servers do not serve yet, each with the time of the change.
     pub(super) moving: Vec<(String, u64)>,
@@ -222,8 +222,8 @@ impl Services {
         self.watched_names.extend(exposed);
     }
 
-    /// Adds each what-if event (what Portolan would have done in a watched zone) to the incident of its domain name, if
-    /// that is still open.
+    /// Adds what-if events to open incidents, matching them by domain name. Such an event says what Portolan would have
+    /// done in a zone that it only watches.
     pub(super) fn tell_what_if(&self, ledger: &mut Ledger, events: Vec<JournalEvent<EventKind>>) {
         for JournalEvent { at_ms, text, .. } in events {
             let name = text.datum("key").and_then(|key| key.split(' ').next());

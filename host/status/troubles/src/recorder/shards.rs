@@ -43,8 +43,8 @@ impl Stall {
 }
 
 pub(super) struct Shards {
-    /// The time at which monitoring stopped, before this leader took over. Failures found by this leader's first probes
-    /// are assumed to have begun at that time.
+    /// When the monitoring of database nodes stopped, before this leader took over. A failure that this leader's first
+    /// probes find is assumed to have begun then.
     blind_ms: u64,
     started_ms: u64,
     /// For each cluster, the sites or hosts at which a failure is suspected but not confirmed yet.
@@ -100,8 +100,9 @@ impl Shards {
     pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
         let mut stalls = Vec::new();
         for sighting in domains.shards.sightings().take() {
-            // A cluster report without shards means that the cluster was deleted or that this member stopped leading.
-            // Process it only in the first case, because processing it marks the cluster's ongoing failures as ended.
+            // Processing a report without shards marks the cluster's ongoing failures as ended. That is right only if
+            // the cluster was deleted. Skip the report if the cluster still exists: then this member has merely stopped
+            // leading.
             if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
                 self.take_in(ledger, &sighting, &mut stalls);
             }

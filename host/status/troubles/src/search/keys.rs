@@ -11,8 +11,8 @@ use portolan_types::message;
 use crate::search::results::{Hit, HitGroup, HitKind};
 use crate::search::searcher::{Searcher, Unreadable};
 
-/// Limits a search to scanning this many keys for a substring, and to finding this many more by prefix. A limit is
-/// needed because substrings are not indexed and a store can have millions of keys.
+/// A search scans at most this many keys for a substring, and finds at most this many more by prefix. Substrings are
+/// not indexed, and a store can have millions of keys.
 const MOST_KEYS: usize = 100_000;
 
 impl Searcher<'_> {

@@ -19,7 +19,7 @@ pub(super) fn key(name: &str) -> String {
     format!("{PREFIX}{name}")
 }
 
-/// The time and reason of the first in a series of failed deliveries. Stored from feature level 3.
+/// The time and reason of the first in a series of failed deliveries to a webhook. Stored from feature level 3.
 #[derive(Serialize, Deserialize)]
 struct Failure {
     since_ms: u64,

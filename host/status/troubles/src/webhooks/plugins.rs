@@ -58,8 +58,8 @@ impl Webhooks {
         self.adopter.adopt(&binding.plugin, &user(webhook), refusal).await
     }
 
-    /// Loads all webhooks except those sealed with another cluster key. Such a webhook sends nothing, so it must not
-    /// block changes to a plugin.
+    /// Loads all webhooks except those encrypted with another cluster key. Such a webhook cannot send anything, so it
+    /// must not block changes to a plugin.
     async fn load_readable(&self) -> Result<Vec<Webhook>, WebhooksError> {
         let stored = self.documents.list(PREFIX, Consistency::Stale).await?;
         let opened = stored.into_iter().map(|(name, it)| self.open(&name, &it?.document));

@@ -14,9 +14,9 @@ const MOST_REQUESTS: u64 = 10_000;
 const LEAST_MEMORY: u64 = 1 << 20;
 const MOST_BYTES: u64 = 4 << 30;
 
-/// Limits for each plugin call of one binding. They replace the member's options with the same names. Time and request
-/// limits may be higher than those options. Byte limits can only be lowered, because they protect the member's memory.
-/// A lower limit in the plugin's manifest still applies.
+/// Limits for each call of a plugin on behalf of one DNS account, webhook or the like. They override the member's
+/// options of the same names. Time and request limits may be higher than those options. Byte limits can only be
+/// lowered, because they protect the member's memory. A lower limit in the plugin's manifest still applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BindingLimits {
@@ -65,8 +65,8 @@ impl BindingLimits {
         Ok(())
     }
 
-    /// Applies this binding's overrides to `usual`, the limits that the plugin's calls have by default. An override of
-    /// the deadline or the number of requests is capped by `asks`, the values that the plugin's manifest requests.
+    /// Applies the limits that an operator has set for this use of a plugin. They override the defaults in `usual`. The
+    /// deadline and the number of requests cannot be set above `asks`, the values that the plugin's manifest requests.
     pub(crate) fn apply(&self, usual: &Limits, asks: &LimitAsks) -> Limits {
         fn instead<T: Ord + Copy>(own: Option<T>, usual: T, asked: Option<T>) -> T {
             own.map_or(usual, |own| asked.map_or(own, |asked| own.min(asked)))

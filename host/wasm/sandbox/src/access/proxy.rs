@@ -126,7 +126,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// The proxy login of a binding, if it has one.
+    /// The login for the HTTP or SOCKS proxy in a plugin's `grants`, if there is one.
     pub(crate) fn of(grants: &Grants) -> Result<Option<Self>, AccessError> {
         let Some(login) = &grants.proxy_login else {
             return Ok(None);

@@ -11,8 +11,9 @@ pub(crate) fn code_key(component: &[u8]) -> String {
     for payload in Parser::new(0).parse_all(component) {
         let (tag, range) = match payload {
             Ok(Payload::CustomSection(it)) if it.name() == manifest::SECTION => continue,
-            // For a nested module, hash only a marker byte, not its content. The content may include the plugin's
-            // manifest, which must not affect the cache key. The parser yields the module's sections one by one next.
+            // For a nested module, hash only a marker byte here. Its content may include the plugin's manifest, which
+            // must not affect the cache key. The module's other sections are still hashed, because the parser yields
+            // them next.
             Ok(Payload::ModuleSection { .. }) => (b'M', 0..0),
             Ok(Payload::ComponentSection { .. }) => (b'C', 0..0),
             Ok(Payload::Version { range, .. }) => (b'(', range),

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A component that is queued for compilation does not wait for a running compilation whose component is at least this
-/// many times as large.
+/// A queued plugin component does not wait for the compilation of a much larger one. "Much larger" means at least this
+/// many times its size.
 const MUCH_LARGER: usize = 3;
 
 /// How many compilations may run beyond the concurrency limit, so that a small component need not wait for a much

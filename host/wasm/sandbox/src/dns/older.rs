@@ -17,7 +17,8 @@ pub(super) struct RecordSet {
 
 impl From<RecordSet> for super::RecordSet {
     fn from(RecordSet { key, ttl, values, comment, handle, extras }: RecordSet) -> Self {
-        // Interface versions before 0.3.0 mark a proxied record only by the first word of `extras`.
+        // Plugin interface versions before 0.3.0 have no field for "proxied". They put the word `proxied` at the start
+        // of `extras` instead.
         let facts = Facts { proxied: extras.split(' ').next() == Some("proxied"), ..Facts::NONE };
         Self { key, ttl, values, comment, handle, extras, attributes: Vec::new(), facts }
     }

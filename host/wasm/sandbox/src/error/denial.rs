@@ -1,8 +1,8 @@
 //! Adds the reason for a denied request to the error of a plugin call.
 //!
-//! A denial message ends with a command for the operator to paste, so its text must come from the host's own record of
-//! the denial, never from the plugin. Many plugins could not pass the text on anyway: `fetch` in JavaScript throws the
-//! same vague error for every failed request.
+//! When the sandbox denies a plugin's request, the error ends with a command for the operator to paste. So that text
+//! must come from the host's own record of the denial, never from the plugin. Many plugins could not pass it on anyway:
+//! `fetch` in JavaScript throws the same vague error for every failed request.
 
 use portolan_types::{Message, message};
 

@@ -1,4 +1,4 @@
-//! The HTTP client of a binding, and the client settings that all bindings share.
+//! The HTTP client for one configured use of a plugin (a binding), and the settings that all such clients share.
 
 use std::{
     error::Error,
@@ -38,8 +38,9 @@ pub(crate) struct ClientSetup {
     pub(crate) credential_files: CredentialFiles,
 }
 
-/// An HTTP client that connects only where a binding's grants allow. It does not follow redirects, keep cookies, use
-/// proxy environment variables, retry or decompress: the guard controls all of that.
+/// An HTTP client for a plugin, which connects only to the hosts that the operator has granted. It does not follow
+/// redirects, keep cookies, use proxy environment variables, retry or decompress. The sandbox's request guard controls
+/// all of that.
 pub(super) enum Client {
     Direct(reqwest::Client),
     Tunnelled(Box<TunnelClient>),

@@ -30,20 +30,21 @@ const LONGEST_VALUE: usize = 16 << 10;
 /// How long a call waits for the credentials file if the file system hangs.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long the values of a credentials file stay cached once no binding uses the file.
+/// How long the values of a credentials file stay cached after the last plugin configuration has stopped using the
+/// file.
 const KEPT_UNUSED: Duration = Duration::from_secs(3600);
 
 type Values = BTreeMap<String, SecretString>;
 
-/// This member's cached credentials files. They outlive bindings, so that a binding that is changed while its file is
-/// unusable keeps the last good values.
+/// This member's cache of credentials files. It outlives the plugin configurations (bindings) that use the files. So
+/// the last good values survive if a binding is changed while its file is unusable.
 pub(crate) struct CredentialFiles {
     dir: Option<PathBuf>,
     /// The cached files, each with the time when it was last requested.
     files: Mutex<HashMap<RotatingCredentials, (Arc<CredentialFile>, Instant)>>,
 }
 
-/// The fields of one credentials file that a binding uses, with their cached values.
+/// One credentials file, with the cached values of the fields that a configured plugin uses.
 pub(crate) struct CredentialFile {
     dir: Option<PathBuf>,
     wanted: RotatingCredentials,

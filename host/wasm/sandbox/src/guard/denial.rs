@@ -27,7 +27,8 @@ impl Guard {
         }
     }
 
-    /// The error for a redirect to a target that no grant covers. `shown` is that target without credentials.
+    /// The error for a redirect to a host that the plugin is not allowed to reach. `shown` is the redirect's target
+    /// without credentials.
     pub(super) fn redirect_not_granted(&self, from: &Url, to: &Url, shown: &str) -> HttpError {
         let how = message!(
             "plugin-was-redirected-to",
@@ -35,8 +36,8 @@ impl Guard {
             from = origin(from)
         );
         let is_http = matches!(to.scheme(), "http" | "https");
-        // Name the redirect's host in the error only if the origin contains no credential. The URL parser splits a
-        // credential at `/` or `:`, so its first half could leak as the host.
+        // Name the redirect's host in the error only if the URL's origin contains no credential. The URL parser splits
+        // a credential at `/` or `:`. The first part could then be taken for the host, and leak.
         let is_shown = from.join(shown).is_ok_and(|it| it.origin() == to.origin());
         HttpError::Denied(match is_http && is_shown {
             true => self.not_granted(&how, &origin(to)),

@@ -90,7 +90,8 @@ impl From<HttpError> for DnsError {
     }
 }
 
-/// The open connection of one call, which its next message can reuse (RFC 7766, section 6.2.1).
+/// The open connection from one plugin call to a DNS server. The call's next DNS message can reuse it (RFC 7766,
+/// section 6.2.1).
 #[derive(Default)]
 pub(crate) struct Connection(Option<(DnsServer, Stream)>);
 

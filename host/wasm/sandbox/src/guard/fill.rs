@@ -26,8 +26,8 @@ const OWN_HEADERS: [HeaderName; 8] =
 const LONGEST_HEADER: usize = 64 << 10;
 
 impl Guard {
-    /// Turns a plugin's request into the HTTP request to send first, before any redirect: checks the URL and headers,
-    /// and inserts the credentials.
+    /// Builds the HTTP request to send from a plugin's request: checks the URL and headers, and inserts the
+    /// credentials. Used for the first request, before any redirect.
     pub(super) fn fill(&self, held: &Credentials, request: &Request) -> Result<Hop, HttpError> {
         let (shown, url) = self.url(held, &request.url)?;
         Ok(Hop {

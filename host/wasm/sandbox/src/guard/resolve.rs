@@ -1,8 +1,8 @@
 //! Name resolution that checks the resulting addresses.
 //!
-//! The client connects to exactly the addresses that are checked here. There is no second lookup
-//! that could return others (DNS rebinding). Each binding has its own client and therefore its own
-//! connections, so a connection that a private grant allowed is never used by another binding.
+//! The HTTP client connects to exactly the addresses that are checked here. No second lookup can return others (DNS
+//! rebinding). Each configured use of a plugin (a binding) has its own client and connections. So a connection to a
+//! private address that was allowed for one binding is never used by another.
 
 use std::{
     error::Error,
@@ -39,7 +39,7 @@ impl Lookup for SystemLookup {
     }
 }
 
-/// A resolver that refuses addresses which the binding's grants do not allow.
+/// Resolves host names for a plugin, and refuses addresses that the plugin is not allowed to reach.
 pub(crate) struct GuardedResolver {
     pub(crate) grants: Arc<Grants>,
     pub(crate) lookup: Arc<dyn Lookup>,

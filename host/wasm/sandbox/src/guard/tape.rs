@@ -58,7 +58,7 @@ impl Tape {
         Self(Mutex::new(TapeState { room: Some(bytes), ..TapeState::default() }))
     }
 
-    /// Whether the tape has dropped an exchange because it reached its size limit.
+    /// Whether this recording of a plugin's requests and responses has dropped one because it reached its size limit.
     pub fn is_full(&self) -> bool {
         self.0.lock().room == Some(0)
     }
@@ -103,8 +103,8 @@ impl Tape {
 
     /// The recorded response to a request. `None` if the tape is not replaying.
     ///
-    /// A replay may skip recorded requests that repeat earlier ones, such as a second login. The plugin might not send
-    /// them again, because a replay is too fast for its tokens to expire.
+    /// A replay may skip recorded requests that repeat earlier ones, such as a second login. The plugin might not
+    /// repeat them, because its tokens do not expire during a fast replay.
     pub(super) fn play(&self, request: &Request) -> Option<Result<Response, HttpError>> {
         let mut state = self.0.lock();
         let from = state.position?;

@@ -17,11 +17,11 @@ use crate::{AccessError, Grants};
 const LONGEST_PEM: usize = 64 << 10;
 
 impl ClientSetup {
-    /// The TLS client configuration for connections to a binding's hosts.
+    /// The TLS client configuration for the hosts that a plugin may reach under `grants`.
     pub(crate) fn tls_of(&self, grants: &Grants) -> Result<ClientConfig, AccessError> {
         let mut tls = self.tls.clone();
-        // Give each binding its own session cache: a resumed session keeps the trust and identity of the binding that
-        // began it.
+        // Give each configured instance of a plugin its own TLS session cache. A resumed session keeps the trust
+        // settings and client identity of the instance that began it.
         tls.resumption = Resumption::default();
         if let Some(ca) = &grants.access.ca {
             let mut roots = RootCertStore::empty();

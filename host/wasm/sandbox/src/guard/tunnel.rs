@@ -163,7 +163,8 @@ impl Tunnels {
         if url.protocol != Protocol::Https {
             return Ok(Box::new(stream));
         }
-        // Use the member's TLS settings for the proxy: the binding's CAs and client certificate are only for its hosts.
+        // Connect to the proxy with this member's own TLS settings. The CAs and client certificate configured for the
+        // plugin apply only to its target hosts.
         let mut tls = self.setup.tls.clone();
         tls.alpn_protocols.clear();
         let secured = secure(Box::new(stream), &url.host, tls.into()).await;

@@ -25,7 +25,8 @@ use super::tunnel::{Stream, Tunnels, secure};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
-/// The HTTP client of a binding with a proxy. It keeps tunnels open for further requests.
+/// The HTTP client for a plugin that is configured to use a proxy. It keeps its proxy tunnels open for further
+/// requests.
 pub(super) struct TunnelClient(Client<Connector, reqwest::Body>);
 
 #[derive(Clone)]

@@ -77,8 +77,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
     Ok(())
 }
 
-/// For each slot, the id of the shard that owns it and from which it may be moved. `None` for a slot that must not
-/// move.
+/// The id of the shard that owns each hash slot. The entry is `None` if a rebalancing plan must not move the slot.
 struct Owners(Vec<Option<u64>>);
 
 impl Owners {
@@ -105,7 +104,8 @@ impl Owners {
         }
     }
 
-    /// Checks that the source shard owns the move's range, and marks the range as taken so that no slot moves twice.
+    /// Checks that the source shard owns the slots of a proposed move. Marks those slots as taken, so that no slot
+    /// moves twice.
     fn take(&mut self, proposed: &Move, snapshot: &Snapshot) -> Result<(), String> {
         valid(proposed.range)?;
         let (from, to) = (proposed.from_shard, proposed.to_shard);

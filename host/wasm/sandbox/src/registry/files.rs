@@ -32,16 +32,16 @@ pub(super) struct File {
 /// A plugin that was loaded from a file in the plugin directory.
 pub(super) struct Loaded {
     pub(super) plugin: Plugin,
-    /// The order in which files claimed their plugin names. Of two files with the same plugin name, the lower number
-    /// wins.
+    /// A sequence number, assigned when this file first took its plugin name. If two files have the same plugin name,
+    /// the lower number wins.
     pub(super) claim: u64,
 }
 
-/// A plugin that a file will provide once it is compiled.
+/// A plugin from a file in the plugin directory that is still being compiled.
 pub(super) struct Compiling {
     pub(super) inspected: Arc<Inspected>,
-    /// A counter value that records when this file first offered its plugin's name. If two files offer the same name,
-    /// the lower value wins.
+    /// The order in which plugin files first declared their plugin's name, as a counter value. If two files declare the
+    /// same name, the file with the lower value wins.
     pub(super) claim: u64,
     pub(super) since: Instant,
     /// The task that compiles the component. Dropping it cancels the task. `None` while the cache is searched.
@@ -72,22 +72,23 @@ impl File {
         loaded.is_some_and(|it| it.plugin.digest() == digest)
     }
 
-    /// Records why the current content does not run. The previous version keeps running.
+    /// Records why the plugin file's current content cannot be run. The previously loaded version keeps running.
     pub(super) fn fail(&mut self, name: &str, error: LoadError) {
         let still_running = self.loaded.is_some();
         tracing::warn!(file = name, %error, still_running, "plugin file is broken");
         self.error = Some(error);
     }
 
-    /// A counter value that records when this file first offered a plugin with this name. If several files offer the
-    /// name, the lowest value wins. `None` if this file does not offer it.
+    /// When this file first offered a plugin with this name, as a value of an increasing counter. If several files
+    /// offer the name, the earliest one wins. `None` if this file does not offer it.
     pub(super) fn claim(&self, name: &str) -> Option<u64> {
         let mut claims = self.claims();
         claims.find_map(|(claimed, claim)| (claimed == name).then_some(claim))
     }
 
-    /// The names of the plugins that this file has loaded or is compiling. Each comes with a counter value that records
-    /// when the file first offered the name. If two files offer the same name, the lower value wins.
+    /// The names of the plugins that this file has loaded or is compiling. Each comes with a counter value that orders
+    /// the files by when they first declared the name. If two files declare the same name, the file with the lower
+    /// value wins.
     fn claims(&self) -> impl Iterator<Item = (&str, u64)> {
         let loaded = self.loaded.iter();
         let loaded = loaded.map(|it| (it.plugin.manifest().name.as_str(), it.claim));
@@ -165,8 +166,8 @@ pub(super) fn read(path: &Path, limit: usize) -> Result<Package, LoadError> {
     Package::read(path).map_err(failed)
 }
 
-/// The next free sequence number for a file that claims a plugin name. Of several files with the same plugin name, the
-/// one with the lowest number provides the plugin.
+/// The next sequence number to give to a file in the plugin directory. If several files contain a plugin of the same
+/// name, the file with the lowest number is used.
 pub(super) fn next_claim(files: &BTreeMap<String, File>) -> u64 {
     let claims = files.values().flat_map(|file| file.claims());
     claims.map(|(_, claim)| claim + 1).max().unwrap_or(0)
@@ -185,22 +186,22 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
     holders.into_iter().map(|(name, (_, file))| (name, file)).collect()
 }
 
-/// Whether a plugin file provides this plugin, or has the plugin's name but is broken. Either way, the version included
-/// in the program must not run.
+/// Whether a file in the plugin directory overrides the version of `plugin` that is built into the program. It does if
+/// it provides that plugin. A broken file with the plugin's name counts too.
 pub(super) fn provide(files: &BTreeMap<String, File>, plugin: &str) -> bool {
     let named = files.get(&format!("{plugin}.{EXTENSION}"));
     named.is_some_and(|file| file.error.is_some())
         || files.values().any(|file| file.claim(plugin).is_some())
 }
 
-/// The version with this digest, if a file has loaded it.
+/// Finds the plugin version with this digest among those loaded from `files`.
 pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Option<&'a Plugin> {
     let file = files.values().find(|file| file.has_loaded(digest))?;
     file.loaded.as_ref().map(|loaded| &loaded.plugin)
 }
 
-/// The plugins that run when every valid file in the plugin directory is accepted, that is, when no list of trusted
-/// versions (`Trust`) selects among them.
+/// The plugins that run if every valid file in the plugin directory is accepted. That is the case when there is no list
+/// of trusted versions (`Trust`).
 pub(super) fn running(files: &BTreeMap<String, File>) -> impl Iterator<Item = &Plugin> {
     let holders = holders(files).into_iter();
     holders.filter_map(move |(name, file)| files.get(file)?.plugin(name))

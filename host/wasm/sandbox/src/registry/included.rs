@@ -138,8 +138,8 @@ impl Shared {
         self.all_included().find(|it| it.component.digest == digest)
     }
 
-    /// The component with this digest that is bundled with the program, unless a plugin file has the same component and
-    /// is loaded instead.
+    /// Returns the bundled plugin component with this digest. Returns `None` if a plugin file has the same component,
+    /// because that file is loaded instead.
     pub(super) fn only_source(
         &self,
         files: &BTreeMap<String, File>,
@@ -165,9 +165,9 @@ impl Shared {
         included.filter_map(Included::loaded).collect()
     }
 
-    /// The status of each plugin that is bundled with the program. A bundled plugin is left out if a plugin file has
-    /// the same plugin name, unless the bundled version is the trusted one. So a version may appear both here and in
-    /// the list of plugin files.
+    /// The status of each plugin that is bundled with the program. A plugin file with the same plugin name hides the
+    /// bundled plugin from this list. The exception is a bundled version that is the trusted one. So a version may
+    /// appear both here and in the list of plugin files.
     pub(super) fn list_included(&self, files: &BTreeMap<String, File>) -> Vec<PluginStatus> {
         let listed = self.all_included().filter_map(|included| {
             let IncludedComponent { name, digest, .. } = *included.component;

@@ -65,8 +65,8 @@ pub struct PluginStatus {
     pub failures: u64,
     /// The last failure of each function that has failed since the plugin was loaded.
     pub last_failures: Vec<LastFailure>,
-    /// The open circuit breakers: the bindings and functions for which the plugin is not being called after repeated
-    /// failures.
+    /// The open circuit breakers. Each stops calls to one plugin function for one configured use, such as a DNS
+    /// account, after repeated failures.
     pub breaker: Vec<BreakerStatus>,
 }
 

@@ -15,6 +15,7 @@ pub trait Trust: Send + Sync {
     /// The digest of the only version that may run under this plugin name. `None` lets the plugin files decide.
     fn digest(&self, name: &str) -> Option<String>;
 
-    /// Decides whether a new version may replace the version that its file contained before.
+    /// Called when a plugin's file has changed. Decides whether the new version may replace the one that the file
+    /// contained before.
     fn admit(&self, version: Plugin) -> Verdict<'_>;
 }

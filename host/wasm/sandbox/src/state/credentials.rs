@@ -1,4 +1,5 @@
-//! Implements the plugin interface `credentials` by delegating to the binding's `Guard`, which holds the secrets.
+//! Implements the plugin interface `credentials`. Each call goes to the `Guard`, which holds the secrets that are
+//! configured for this use of the plugin.
 
 use std::time::Instant;
 

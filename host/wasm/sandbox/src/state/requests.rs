@@ -128,8 +128,8 @@ impl WasiHttpHooks for Outgoing {
     }
 }
 
-/// The `wasi:http` error for an invalid or over-limit request. The plugin cannot distinguish it from a request to a
-/// forbidden host, so the sandbox records it as a denied request too.
+/// Builds the `wasi:http` error for a plugin's request that is invalid or exceeds a limit. To the plugin, this error
+/// looks the same as the one for a forbidden host. So the sandbox also records the request as denied.
 fn refused(budget: &Budget, text: Message) -> WasiHttpError {
     budget.deny(&Message::verbatim(quoted(&text)));
     WasiHttpError::InternalError(Some(text.as_str().into()))

@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use super::{Assignment, Line, Proposal, Snapshot};
 use crate::log::{quoted, shortened};
 
-// The limits on a steering policy's proposal. The WIT file states the same values.
+// The weights that a steering policy plugin may propose for a site. This and the following limits are also stated in
+// the WIT file.
 const WEIGHTS: RangeInclusive<u32> = 1..=100;
 const LONGEST_TEXT: usize = 200;
 const MOST_WARNINGS: usize = 16;

@@ -16,8 +16,8 @@ const TYPES: [(&str, u16, Encode); 5] = [
     ("EUI64", 109, |words, _| identifier(words, 8)),
 ];
 
-/// Converts a record to the generic form of RFC 3597. Returns the type as `TYPE` with its number, and the content as
-/// octets (`None` if the content is invalid). The whole result is `None` for a type that needs no conversion.
+/// Converts a DNS record to the generic form of RFC 3597. Returns `None` if its type needs no conversion. Otherwise
+/// returns the type as `TYPE` plus its number, and the content as octets. The content is `None` if it is invalid.
 pub(super) fn convert(
     rtype: &str,
     words: &[&str],

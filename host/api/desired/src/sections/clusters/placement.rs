@@ -23,7 +23,7 @@ fn of_all(cluster: &ClusterView) -> Placements {
     placements.collect()
 }
 
-/// The placements of the nodes that have a site or a priority.
+/// The site and priority of each node in the cluster. Nodes that have neither are left out.
 pub(super) fn of(cluster: &ClusterView) -> Placements {
     let mut placements = of_all(cluster);
     placements.retain(|_, it| *it != Placement::default());

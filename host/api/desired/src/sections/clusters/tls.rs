@@ -58,8 +58,8 @@ pub(super) fn wanted(
     };
     let mut tls: TlsSettings = parse(fields)?;
     if tls.key.is_some() {
-        // If the request has no private key, use the stored key, except in a dry run. A preview may give a new
-        // certificate without its key, and checking it against the old key would report a false mismatch.
+        // If the request has no TLS private key, use the stored one. A dry run does not, because a preview may give a
+        // new certificate without its key. Checking that certificate against the old key would report a false mismatch.
         let stored = before.secrets.get(TLS_KEY).filter(|_| !is_rehearsal);
         let key = after.secrets.get(TLS_KEY).or(stored);
         tls.key = key.map(|key| key.expose_secret().to_owned().into());

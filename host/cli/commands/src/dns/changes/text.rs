@@ -11,8 +11,8 @@ use crate::table::{labelled_table, or_empty, time, word};
 pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
     let rows = list.entries.iter().map(|entry| {
         let changes = match entry.changes.as_slice() {
-            // Show an entry's only change in full if it is to a record set. A change to a service's definition is too
-            // long for a table row.
+            // Show the full change if the history entry changes exactly one record set and nothing else. A change to a
+            // service's definition is too long for a table row.
             [only] if entry.counts.total == 1 && only.key.is_some() => change(only),
             all if entry.counts.total == all.len() => {
                 let subjects = Vec::from_iter(all.iter().map(subject)).join(", ");

@@ -35,9 +35,9 @@ pub(crate) async fn seal_secrets(
             json!({"name": name, "origin": Credential::CHECKS, "header": header, "value": value});
         match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {
             Ok(_) => session.note(&format!("`{header}` is sealed as the site credential {name}")),
-            // The secrets cannot be stored as encrypted credentials if the caller's role is limited to one zone or the
-            // daemons are of an earlier release. Secrets in the health check's query string are then stored in clear,
-            // with a warning.
+            // Storing the secrets as an encrypted credential failed. That happens if the caller's role is limited to
+            // one zone, or the daemons run an earlier release. If all secrets are in the health check's query string,
+            // store them unencrypted and warn.
             Err(error) if secrets.iter().all(|it| it.0.starts_with('?')) => {
                 session.note(&format!(
                     "warning: the query is stored in clear, because it cannot be sealed: {error}"

@@ -9,20 +9,20 @@ use serde_json::json;
 
 use crate::ClientError;
 
-/// Asks a CocoaSyncer node for the description of its whole deployment.
+/// Asks a node of CocoaSyncer (an earlier DNS failover tool) to describe its whole deployment.
 pub(super) async fn cluster_info(
     from: Url,
     secret: &SecretString,
 ) -> Result<ClusterInfo, ClientError> {
-    // CocoaSyncer is a different daemon, so do not send it a Portolan token.
+    // Send no Portolan token, because the server is CocoaSyncer (an earlier DNS failover tool), not Portolan.
     let client = Client::new(&[from], &Login::default())?;
     // Build the body by hand: serializing a `NodeCall` would mask the secret that CocoaSyncer needs.
     let body = json!({"cocoaSecret": secret.expose_secret(), "cocoaBasic": {}});
     let call = Call::new(Method::POST, "/v1/getClusterInfo").with(&body);
     let answer: NodeAnswer = client.call(call).await?.read()?;
     let info = answer.cocoa_basic;
-    // CocoaSyncer answers `WAITING` when it has no configuration, but also when it has services and only one node. So
-    // check whether the answer has content.
+    // CocoaSyncer, the earlier DNS failover tool being imported from, answers `WAITING` when it has no configuration.
+    // It also does so when it has services but only one node. So check whether the answer has content.
     let has_deployment = info.other_cocoa_syncer.iter().flatten().next().is_some()
         || info.cocoa_managed_service.iter().flatten().next().is_some();
     match answer.status_code {

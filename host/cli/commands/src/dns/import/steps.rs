@@ -35,8 +35,8 @@ impl ImportStep {
         match resource.kind {
             // Keep the account's existing zones: it may serve zones outside this import.
             ResourceKind::Provider => keep_zones(&before, &mut fields),
-            // Keep the site's existing priorities for its ISP lines, because the configuration imported from
-            // CocoaSyncer has none.
+            // Keep the site's existing priorities for its ISP lines. The imported configuration comes from CocoaSyncer,
+            // an earlier DNS failover tool, and has no priorities.
             ResourceKind::Site => keep_priorities(&before, &mut fields),
             ResourceKind::Service => {}
         }

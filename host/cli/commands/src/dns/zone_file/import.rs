@@ -60,7 +60,8 @@ fn line(text: &str) -> Result<LineCode, String> {
     Ok(line)
 }
 
-/// Imports a file's records at `names` (all if empty), adopting the matching records at the provider.
+/// Imports the records of a zone file at the domain names `names`, or at all names if it is empty. Portolan takes over
+/// managing the matching records at the DNS provider.
 pub(in crate::dns) async fn adopt_file(
     session: &Session,
     zone: &ZoneName,

@@ -71,8 +71,8 @@ impl<D: Daemon> Solver<D> {
         });
         let arrived = match within(self.options.timeout, add).await {
             Ok(()) => self.wait_for_provider(zone, challenge).await,
-            // If adding the challenge's TXT value failed on one of several ISP lines, the earlier lines may already
-            // have it, so go on to the cleanup.
+            // The ACME challenge's TXT value is added to several ISP lines in turn. After a failure, the earlier lines
+            // may already have it. So continue to the cleanup.
             Err(error) if keys.len() > 1 => Err(error),
             Err(error) => return Err(error),
         };
@@ -150,9 +150,9 @@ impl<D: Daemon> Solver<D> {
         let plans = self.editor.daemon.plan(zone).await?.zones;
         let mut progress = Progress::Arrived;
         for key in self.keys(challenge) {
-            // Check that the challenge's TXT value is still among the desired records after reading the pending
-            // changes, not before. If another writer removed the value, the record set can be in sync without
-            // containing it.
+            // Check that the ACME challenge's TXT value is still among the desired records. This must come after the
+            // pending changes are read. If another writer has removed the value, the record set can be in sync without
+            // it.
             if !self.editor.daemon.has_value(zone, &key, &challenge.content).await? {
                 return Ok(Progress::Removed);
             }

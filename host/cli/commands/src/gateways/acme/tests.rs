@@ -6,7 +6,7 @@ use super::*;
 use crate::gateways::twin::{Fault, Twin, key};
 
 const NAME: &str = "_acme-challenge.example.com.";
-/// The SHA-256 of `abc`.
+/// An ACME challenge: the SHA-256 of `abc`.
 const VALUE: &str = "ungWv48Bz-pBQUDeXa4iI7ADYaOWF3qctBD_YfIAFa0";
 const OTHER: &str = "_acme-challenge TXT \"other\"";
 

@@ -197,9 +197,9 @@ impl SetChange {
         {
             return Err(format!("{other} is desired already"));
         }
-        // Do not require the stored TXT records that mark ownership to match what external-dns says they were, because
-        // external-dns computes their old state instead of reading it. It may update such a record that is missing,
-        // create one that already exists, or give an old state that already names the new owner.
+        // external-dns marks ownership with TXT records. It computes their old state instead of reading it, so that
+        // state need not match the stored records. For example, it may update a missing record or create an existing
+        // one. Its old state may also already name the new owner.
         let is_repair = self.is_ownership
             && current.is_none_or(|set| self.after.matches(current) || self.before.is_claim(set));
         if is_repair || self.before.matches(current) {
@@ -210,8 +210,8 @@ impl SetChange {
 }
 
 impl SetState {
-    /// Whether every value of `set` equals one of the external-dns ownership TXT values in `self`. The comparison
-    /// ignores the owner ID in those values.
+    /// Whether every value of `set` matches one of the TXT values in `self`, with which external-dns marks the records
+    /// that it owns. The owner ID in those values is ignored.
     fn is_claim(&self, set: &EditedSet) -> bool {
         let known = &self.contents;
         let is_known = |content| known.iter().any(|it| ownership::is_same_claim(it, content));

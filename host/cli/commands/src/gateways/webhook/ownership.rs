@@ -18,8 +18,9 @@ const OWNER: &str = "external-dns/owner=";
 /// encrypted (its option `--txt-encrypt-enabled`).
 const NONCE: usize = 16;
 
-/// The key under which Portolan stores an ownership TXT record of external-dns: on the line `default`, with the
-/// original line as a prefix of the name. Returns `key` unchanged if that name would be invalid.
+/// external-dns marks the records that it owns with TXT records. This returns the key under which Portolan stores such
+/// a TXT record. The record moves to the ISP line `default`, and its original line becomes a prefix of its name. If
+/// that name would be invalid, `key` is returned unchanged.
 pub(super) fn stored(key: &RecordKey) -> RecordKey {
     let label = match key.line.as_str() {
         "default" => return key.clone(),
@@ -32,8 +33,8 @@ pub(super) fn stored(key: &RecordKey) -> RecordKey {
     }
 }
 
-/// The inverse of [`stored`]: the key by which external-dns knows one of its ownership TXT records. None if the name in
-/// `key` has no label that encodes an ISP line.
+/// Converts the stored key of an ownership TXT record back to the key that external-dns uses. This is the inverse of
+/// [`stored`], which encodes the ISP line as a label in the name. `None` if the name has no such label.
 pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     let (label, name) = key.name.as_str().strip_prefix(PREFIX)?.split_once('.')?;
     let readable = READABLE.iter().find(|it| it.eq_ignore_ascii_case(label));
@@ -56,8 +57,8 @@ pub(super) fn is_same_claim(one: &str, other: &str) -> bool {
     one.is_some() && one == without_owner(other)
 }
 
-/// The part of an ownership TXT record of external-dns that stays the same when its owner changes: its other labels or,
-/// if it is encrypted, its nonce.
+/// Returns the part of an external-dns ownership TXT record that survives a change of owner. For a plain record, that
+/// is all labels except the owner. For an encrypted one, it is the nonce.
 fn without_owner(content: &str) -> Option<String> {
     let text = String::from_utf8(strings(content).ok()?.concat()).ok()?;
     if text.starts_with(HERITAGE) {

@@ -17,8 +17,8 @@ use crate::kv::requests::steps;
 use crate::kv::watch::Changes;
 use crate::{ClientError, Session};
 
-/// A lock uses two keys. This suffix is appended to the lock's own key to form the second one, which marks that the
-/// lock's holder is still running.
+/// The suffix of a lock's second key, appended to the lock's own key. The second key marks that the lock's holder is
+/// still running.
 const HOLDER: &str = "/.holder";
 /// How often the lock's holder rereads the key although its watch has reported no change. A watch on a member that is
 /// cut off from the group stays silent.
@@ -31,9 +31,8 @@ pub(super) struct Claim<'a> {
     lease: LeaseId,
     /// The value stored in the lock's keys: the name of the program that holds it.
     value: &'a str,
-    /// Whether to try watching the lock's keys. Set to false once a watch request was denied, which happens if the
-    /// client's role may access only the lock's key and not the keys below it. Each further denied request would add an
-    /// audit entry.
+    /// Whether to try watching the lock's keys. Turns false once a watch request is denied, because every denial adds
+    /// an audit entry. A denial happens if the client's role covers the lock's own key but not the keys below it.
     may_watch: Cell<bool>,
 }
 
@@ -54,8 +53,8 @@ impl<'a> Claim<'a> {
                     sleep(AGAIN_AFTER).await;
                     continue;
                 }
-                // Retry with only the lock's main key, without the extra key that marks a running holder. Either the
-                // role may not write the extra key (403), or its name is too long (413).
+                // A lock uses a main key, and an extra key that marks a running holder. Retry without the extra key:
+                // either the client's role may not write it (403), or its name is too long (413).
                 Err(CallError::Refused { status: 403 | 413, .. }) if keys.len() > 1 => {
                     keys.pop();
                     continue;

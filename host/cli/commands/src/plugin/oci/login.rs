@@ -118,8 +118,8 @@ async fn stored(file: &Path, registry: &str, repository: &str) -> Result<Option<
     if let Ok(Some(login)) = helped {
         return Ok(Some(login));
     }
-    // Fall back to the login in the file: a file copied from another machine may name a helper that is not installed
-    // here.
+    // The credential helper gave no login, so use the one stored in the configuration file. A file copied from another
+    // machine may name a helper that is not installed here.
     match entry(&config["auths"], registry, repository).map(|it| in_file(it, &origin)) {
         None | Some(Ok(None)) => helped,
         Some(login) => login,
@@ -142,7 +142,8 @@ fn entry<'a>(map: &'a Value, registry: &str, repository: &str) -> Option<&'a Val
     fitting.max_by_key(|it| it.0).map(|it| it.1)
 }
 
-/// The login in an entry of `auths`. The entry is empty if a helper has the login.
+/// Reads a container registry login from an entry of `auths` in Docker's configuration file. The entry is empty if a
+/// credential helper stores the login.
 fn in_file(entry: &Value, origin: &str) -> Result<Option<Login>, String> {
     let field = |name: &str| entry[name].as_str().filter(|it| !it.is_empty());
     if field("identitytoken").is_some() {

@@ -44,8 +44,8 @@ impl Server {
             && last_up_at.is_some_and(|at| now - at < self.node_timeout() * (VALIDITY_FACTOR + 1))
     }
 
-    /// Decides whether this master grants a vote. A master votes once per epoch, and once in two node timeouts for the
-    /// replicas of one master.
+    /// Decides whether this master votes for a replica that wants to replace its own master. It votes at most once per
+    /// epoch. For the replicas of one master, it votes at most once in twice the node timeout.
     fn vote(&mut self, replaced: &KnownNode, epoch: u64, is_forced: bool, now: Instant) -> bool {
         let (timeout, table) = (self.node_timeout(), &mut self.table);
         table.current_epoch = table.current_epoch.max(epoch);

@@ -54,8 +54,8 @@ impl NodeTable {
         }
     }
 
-    /// Finds another known node that claims some of the slots in `claim` with a higher configuration epoch, and returns
-    /// that node's claim.
+    /// Finds a competing claim to own some of the hash slots in `claim`. It must come from another known node with a
+    /// higher configuration epoch.
     fn outbidding(&self, claim: &Claim) -> Option<Claim> {
         let mut newer = self.nodes.iter().filter(|it| it.epoch > claim.epoch && it.id != claim.id);
         newer
@@ -168,8 +168,9 @@ impl Server {
         }
     }
 
-    /// Applies a master's gossiped claim to own slots: it gets each slot for which no node has a newer claim. The nodes
-    /// of a shard that loses its last slot become replicas of that master.
+    /// Handles a gossip message in which a master says which slots it owns. The master gets each of these slots unless
+    /// another node holds it with an equal or higher epoch. If a shard loses its last slot this way, its nodes become
+    /// replicas of that master.
     fn weigh(&mut self, claim: &Claim) {
         let (is_valkey, table) = (self.setup.release.is_valkey(), &mut self.table);
         let mut won = claim.slots.clone();
@@ -179,7 +180,7 @@ impl Server {
         if is_valkey {
             table.redirect_open_slots(claim, &won);
         } else {
-            // While Redis imports a slot, it ignores other nodes' claims to own that slot.
+            // While Redis imports a slot, it ignores gossip in which other nodes say that they own that slot.
             let imported = table.open.iter().filter(|it| matches!(it.1, OpenSlot::Importing(_)));
             imported.for_each(|(slot, _)| won.remove(single(*slot)));
         }

@@ -96,8 +96,8 @@ impl Server {
 }
 
 impl State {
-    /// `MIGRATE host port "" db timeout [AUTH password] [REPLACE] KEYS key...`. The source serves nobody while it waits for
-    /// the target, and a stalled target restores the keys after the source has given up.
+    /// Simulates `MIGRATE host port "" db timeout [AUTH password] [REPLACE] KEYS key...`. The source serves no client
+    /// while it waits for the target. A stalled target still stores the keys later, after the source has timed out.
     pub(super) fn migrate(&mut self, at: usize, request: &Request<'_>) -> Answer {
         let [host, port, _, _, timeout_ms, options @ ..] = &request.args[..] else {
             return Err("ERR syntax error".into());

@@ -1,9 +1,10 @@
 //! Reverts a failover in a replica set if the chosen replica does not become the master. That is safe, because no
 //! client was sent to that replica and no other node was told to follow it. The next probe rounds try another replica.
 //!
-//! In the cluster mode of Redis and Valkey, a failover is also reverted if completing it late would destroy data. That
-//! is so if the chosen replica was restarted, or if it is down and the old master serves clients again. Whether a
-//! restarted old master has new writes is checked when the replica is promoted: see `Pushed::MasterIsBack`.
+//! In the cluster mode of Redis and Valkey, a failover is also reverted if completing it late would destroy data. This
+//! happens in two cases. Either the chosen replica was restarted, or it is down while the old master serves clients
+//! again. A restarted old master may also have new writes. That is checked when the replica is promoted: see
+//! `Pushed::MasterIsBack`.
 
 use portolan_engine::{NodeError, Role};
 use portolan_types::{ToMessage as _, message};
@@ -13,8 +14,8 @@ use crate::events::EventKind;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// After a replica is chosen in a failover, the leader waits this many probes for it to become the master before giving
-/// up on it. A lower `failover_after` shortens the wait.
+/// How many probes the leader waits for the replica chosen in a failover to become master. Then it gives up on that
+/// replica. A lower `failover_after` shortens the wait.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -37,8 +38,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Err(error) => error.to_message(),
     };
     // The replica chosen as the new master has not taken over. Revert the failover only if there is another replica to
-    // try, because a revert is risky: the chosen replica reconnects to the old master's address, and would copy the
-    // data of whatever server runs there.
+    // try. A revert is risky: the chosen replica reconnects to the old master's address. It would copy the data of
+    // whatever server runs there.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {
@@ -55,8 +56,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a pending failover has become pointless: the replica chosen as the new master is down, while the old master
-/// still has its slots and reaches the other masters.
+/// Whether an unfinished failover has become pointless. That is so if the chosen new master is down and the old master
+/// works. The old master must still have its slots and reach the other masters.
 fn is_overtaken(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     let old = shard.shard.replaced.as_ref().and_then(|id| shard.node(id));
     let (Some((successor, Err(_))), Some((old, Ok(probe)))) = (shard.master(), old) else {

@@ -3,9 +3,10 @@
 //! A replica can become the master only after it was seen with all data of its master. One that was added
 //! while the master was down has nothing, and looks like the replica of an empty master.
 //!
-//! Writes that only one node has are detected when the node is told which master to follow (`Nodes::push`). Those
-//! writes count as discarded when a resynchronisation that the leader started is complete, or when the node's sequence
-//! number drops below its value at the detection. Only a flush or a full copy causes such a drop.
+//! A node may have writes that no other node has. `Nodes::push` detects them when it tells the node which master to
+//! follow. They count as discarded once a resynchronisation started by the leader is complete. They also count as
+//! discarded if the node's sequence number falls below its value at detection. Only a flush or a full copy makes that
+//! number fall.
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use portolan_types::message;
@@ -15,12 +16,12 @@ use crate::events::EventKind;
 use crate::model::{Cluster, Loss, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// While a master imports slots, a replica that is disconnected for this many probes counts as lacking the imported
-/// keys. A single probe could mislead, because the master may have just died.
+/// While a master imports slots, its replica may be disconnected. After this many probes in that state, the replica is
+/// assumed to lack the imported keys. A single probe could mislead, because the master may have just died.
 const APART: u32 = 2;
 
-/// After this many probes in which a linked replica's data is unlike its master's, the replica needs a full copy:
-/// replication will not repair the difference.
+/// How many probes may show a connected replica's data differing from its master's before the replica gets a full copy.
+/// Normal replication will not repair such a difference.
 const UNLIKE_MASTER: u32 = 3;
 
 /// What a round of probes says about a node's data.
@@ -80,8 +81,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         };
         plan.cluster.change_node(&node.id, |node| match finding {
             DataFinding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
-            // Keep `synced_at` on a master that has lost all its data. Only a node with `synced_at` set has its
-            // unreplicated writes reported as lost after a failover.
+            // The master has lost all its data, but keep its `synced_at`. After a failover, a node's unreplicated
+            // writes are reported as lost only if that field is set.
             DataFinding::Fresh if node.role == Role::Master => node.has_synced = false,
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
@@ -144,9 +145,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a newly added Kvrocks replica, not yet marked as synced, received more writes from its dead master than any
-/// synced replica did. It is then the best one to promote. Returns false if the replica's sequence number was already
-/// higher than theirs at the previous probe.
+/// Whether a new Kvrocks replica got more writes from its dead master than any synced replica did. It is then the best
+/// one to promote, although it is not marked as synced yet. False if its sequence number already exceeded theirs at the
+/// previous probe.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -167,8 +168,8 @@ pub(super) fn has_overtaken_copies(
     })
 }
 
-/// Whether a Redis or Valkey replica is replicating from a foreign server at its master's address, as its replication
-/// id shows.
+/// Whether a Redis or Valkey replica is copying from an unrelated server that now answers at its master's address. The
+/// replica's replication id reveals this.
 fn has_copied_stranger(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Probe) -> bool {
     let Some((master, Err(NodeError::Stranger(_)))) = shard.master() else {
         return false;
@@ -192,14 +193,15 @@ pub(crate) fn note_versions(cluster: &mut Cluster, seen: &[ProbeResult]) {
     }
 }
 
-/// Whether a node that had writes which its master lacks has since lost them, because its data was flushed or
-/// overwritten by a full copy.
+/// Whether a node has lost its extra writes, meaning those that its master lacks. That happens when its data is flushed
+/// or overwritten by a full copy.
 pub(super) fn was_replaced(node: &Node, probe: &Probe) -> bool {
     node.needs_resync && probe.sequence < node.strayed_at
 }
 
-/// What a probe newly shows about a node's data. `before` is the node's sequence number at the previous probe. `goal`
-/// is the sequence number that a replica must reach: the lower of the master's previous and current one.
+/// What a probe newly shows about a database node's data. `before` is the node's sequence number (replication position)
+/// at the previous probe. `goal` is the number that a replica must reach to have caught up: the lower of the master's
+/// last two numbers.
 fn finding(
     version: u64,
     probed: ProbedShard<'_>,

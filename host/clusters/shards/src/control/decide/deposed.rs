@@ -13,8 +13,8 @@ use crate::events::{unknown_amount, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// When a master is replaced, records that its successor has received its writes only up to the sequence number
-/// `shared`. Any later writes of the old master can then be reported as lost.
+/// Called when a master is replaced. Records that the new master has the old master's writes only up to the sequence
+/// number `shared`. Any later writes of the old master can then be reported as lost.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -38,9 +38,9 @@ pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> 
     inputs.cluster.uses_gossip() && is_replica
 }
 
-/// Reports the writes that former masters accepted after a failover and lost when they became replicas. Each loss is
-/// reported only once, because it is computed from the node's `shared_up_to`, which `data::decide` clears in the same
-/// probe round.
+/// Reports lost writes of former masters. Such a node accepted writes after a failover, and lost them when it became a
+/// replica. The loss is computed from the node's `shared_up_to`. `data::decide` clears that field in the same probe
+/// round, so each loss is reported once.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;
@@ -88,9 +88,9 @@ fn own_writes(
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
-        // Report a loss of unknown size if the former master has no previous replication id. That means it made a full
-        // copy of the new master, which is necessary only if it had unreplicated writes. Report the same if another
-        // failover has happened since, because that hides the evidence.
+        // Report a loss of unknown size if the former master has no previous replication id. It has then made a full
+        // copy of the new master. Only unreplicated writes make such a copy necessary. Also report that loss after a
+        // further failover, which hides the evidence.
         let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
         return (own.parent.is_none() || !is_last).then(unknown_amount);
     }

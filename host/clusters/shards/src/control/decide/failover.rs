@@ -212,9 +212,9 @@ fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     ))
 }
 
-/// Returns the number of nodes and how many of them are down. Safe mode uses this to suspend failovers when too many
-/// nodes are down. Drained nodes are not counted. If no node at the master's site answers, that site's nodes are not
-/// counted either, because the Raft voters decide separately whether the site is lost.
+/// Returns the number of the cluster's nodes, and how many of them are down. Safe mode uses this to suspend failovers
+/// when too many nodes are down. Drained nodes are not counted. The nodes at the master's site are not counted either
+/// if none of them answers. The Raft voters decide separately whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
     let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));

@@ -28,8 +28,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         old = old.map_or("nobody", |old| old.addr.as_str())
     );
     plan.events.push((EventKind::Failover, text));
-    // Count lost writes from the old master's last offset only if that master does not answer. If it answers, it either
-    // lost nothing or has accepted more writes since the failover, which its offset would include.
+    // Use the old master's last replication offset to count lost writes only if that master does not answer. A master
+    // that answers may have lost nothing. Or it has accepted more writes since the failover, and its offset would
+    // include those.
     let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
     let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
     let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
@@ -53,8 +54,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Records the master that a shard's nodes have chosen, and returns that node if the master has changed. A successor
-/// that Portolan chose and that has not taken over yet is not dropped in favour of the old master.
+/// Records the master that a shard's nodes have chosen, and returns that node if the master has changed. Portolan may
+/// have chosen a new master that has not taken over yet. That choice stays, even if the nodes still name the old
+/// master.
 fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
     let ProbedShard { index, shard, .. } = probed;
     let master = master_by_nodes(probed, views)?;
@@ -70,8 +72,9 @@ fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Op
     Some(master)
 }
 
-/// The master that the nodes of a shard have elected: of the nodes that report the master role and own the shard's
-/// slots, the one with the highest config epoch. In a shard without slots, the old master must have become a replica.
+/// Returns the master that the nodes of a shard have elected. The candidates are the nodes that report the master role
+/// and own the shard's slots. The one with the highest config epoch wins. In a shard without slots, the old master must
+/// have become a replica.
 fn master_by_nodes<'a>(shard: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
     let slots = &shard.shard.slots;
     let masters = shard.nodes().filter_map(|(node, seen)| {
@@ -102,8 +105,8 @@ mod tests {
     use crate::model::samples::cluster;
     use crate::probed::ProbeResult;
 
-    /// Applies the nodes' own choice of master to a copy of the cluster. Returns the copy and whether its first shard
-    /// has a new master, or `None` if nothing changes.
+    /// Returns a copy of the cluster, updated with the master that its nodes have chosen by themselves. The flag says
+    /// whether the first shard has a new master. `None` if nothing changes.
     fn followed(cluster: &Cluster, seen: &[ProbeResult], views: &Views) -> Option<(Cluster, bool)> {
         let mut after = cluster.clone();
         let is_news = follow(&mut after, cluster.probed(seen).next()?, views).is_some();
@@ -118,8 +121,8 @@ mod tests {
         Err(NodeError::unreachable("gone".into()))
     }
 
-    /// Builds `CLUSTER NODES` answers in which nodes of the first shard each own all its slots. Each entry of `epochs`
-    /// is a node's index and its config epoch.
+    /// Builds `CLUSTER NODES` answers in which each listed node claims all slots of the first shard. Each entry of
+    /// `epochs` is a node's index in that shard and its config epoch.
     fn claims<const N: usize>(cluster: &Cluster, epochs: [(usize, u64); N]) -> Views {
         let shard = &cluster.shards[0];
         let claim = |(position, epoch): (usize, u64)| {

@@ -1,5 +1,6 @@
-//! Completes or aborts handovers (failovers from a master that still answers). This covers those that the leader
-//! started, and those started by an API request whose member or client has gone away.
+//! Completes or aborts handovers, which are failovers from a master that still answers. The leader does this for its
+//! own handovers. It also takes over a handover that an API request started, if that request's member or client has
+//! gone away.
 
 use std::time::Duration;
 

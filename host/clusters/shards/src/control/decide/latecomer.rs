@@ -15,8 +15,8 @@ use crate::probed::ProbedShard;
 /// that it gets a full copy of the master's data instead.
 const PATIENCE: u32 = 20;
 
-/// After a master's restart, schedules a comparison of each replica's log with the master's log, unless that replica
-/// has been compared already. `known` is the master's last known sequence number before the restart.
+/// After a master's restart, schedules a comparison of each replica's log with the master's log. Replicas that were
+/// already compared are skipped. `known` is the master's last known sequence number before the restart.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -40,8 +40,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        // A former master's unreplicated writes may already have been reported, estimated from sequence numbers.
-        // Comparing its log with the current master's then corrects that estimate.
+        // The number of writes that a former master did not replicate may already have been reported. That was an
+        // estimate from sequence numbers. Comparing its log with the current master's corrects the estimate.
         let was_counted = !node.has_synced && node.strayed_at > 0;
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
@@ -75,8 +75,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Schedules a comparison with the new master's log for each former master that is demoted while the new master does
-/// not answer. Sequence numbers alone do not show whether the two logs hold different writes.
+/// Handles former masters that are demoted while the new master does not answer. Schedules a later comparison of their
+/// replication logs with the new master's. Sequence numbers alone do not show whether two logs hold different writes.
 fn expect_former_masters(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     for (node, seen) in shard
         .replicas()

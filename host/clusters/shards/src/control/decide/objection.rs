@@ -1,5 +1,5 @@
-//! Reasons against replacing a master that does not answer. A server that runs a slow command or copies a huge key is silent
-//! for a while and has lost nothing, and a node that has moved answers at another address.
+//! Reasons to postpone the failover of a master that does not answer. A server that runs a slow command or copies a
+//! huge key stops answering for a while, but has lost nothing. A node that has moved answers at another address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,18 +13,19 @@ use crate::model::{Cluster, Node};
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// A failover is postponed while a replica still hears from the unresponsive master, but at most for this long after
-/// the last replicated write. A hung master may keep pinging its replicas for ever from another thread.
+/// The longest time after the last replicated write for which a failover is postponed because a replica still hears
+/// from its master. The limit is needed because a hung master may keep pinging its replicas for ever from another
+/// thread.
 const HEARD: Duration = Duration::from_secs(30);
-/// For how many seconds after its last contact a Kvrocks replica is taken as evidence that its master is alive, if the
-/// master accepts connections. An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so
-/// pings come later on a busy machine, for example during a long script.
+/// A Kvrocks master that accepts connections counts as alive if a replica has heard from it within this many seconds.
+/// An idle Kvrocks master pings its replicas every 2.1 s. It measures that time by counting sleeps, so pings come later
+/// on a busy machine, for example during a long script.
 const SILENT_S: u64 = 6;
-/// If a Kvrocks master accepts no connection, a replica's last contact with it counts as evidence that it is alive for
-/// only this many seconds. A master that is merely busy would still accept connections.
+/// For how many seconds after its last contact with a replica an unreachable Kvrocks master is assumed to be alive. The
+/// time is short, because a master that is merely busy would still accept connections.
 const UNREACHABLE_S: u64 = 3;
-/// For how many seconds after its last contact a Redis or Valkey replica is taken as evidence that its master is alive.
-/// These masters ping too rarely, so only a stream of writes shows that they are alive.
+/// A Redis or Valkey master counts as alive if a replica has heard from it within this many seconds. In practice only a
+/// stream of writes proves this, because these masters ping their replicas too rarely.
 const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
@@ -90,8 +91,8 @@ fn may_be_stalled(
 ) -> Option<Message> {
     let evidence = inputs.evidence(shard);
     let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
-    // Fail over at once if a replica has marked the master as failed but cannot start an election itself, because
-    // Portolan has disabled its automatic failover during a slot migration.
+    // Portolan disables a replica's own automatic failover during a slot migration, so it cannot start an election. If
+    // such a replica has marked the master as failed, fail over at once.
     let is_election_due = shard.answering().any(|(replica, _)| {
         let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
         replica.is_kept_from_elections
@@ -115,14 +116,14 @@ fn may_be_stalled(
     })
 }
 
-/// Whether the probe result proves that the master serves no clients, whatever the other nodes report: a foreign server
-/// has its address, or the master is stuck.
+/// Whether this probe result alone proves that the master serves no clients, whatever other nodes report. It does if an
+/// unrelated server answers at the master's address, or if the master is stuck.
 fn is_certain(seen: &ProbeResult) -> bool {
     seen.as_ref().is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
 
-/// Returns for how many seconds a replica's last contact with its master counts as proof that the master is alive. For
-/// Kvrocks, the limit depends on whether the master accepts no connections (`is_silent`).
+/// For how many seconds after its last contact with a replica a master is assumed to be alive. For Kvrocks, this
+/// depends on `is_silent`, which is set if the master accepts no connections.
 pub(in crate::control) fn heard_for_s(replica: &Probe, is_silent: bool) -> u64 {
     match (&replica.lineage, is_silent) {
         (Some(_), _) => STREAMING_S,
@@ -136,8 +137,8 @@ fn hears_master(replica: &Probe, is_silent: bool) -> bool {
     replica.is_linked && replica.last_contact_s.is_some_and(|ago_s| ago_s <= limit_s)
 }
 
-/// Why a shard's master must not be replaced although its probe fails, according to the replicas' gossip `views`.
-/// `None` if no replica objects or has a view of the master.
+/// The master's probe fails, but its replicas may object to replacing it. Returns the reason for an objection, based on
+/// `views`: what each replica reports about its peers. `None` if no replica objects or reports on the master.
 pub(crate) fn peers_object(
     cluster: &Cluster,
     shard: ProbedShard<'_>,
@@ -153,8 +154,8 @@ pub(crate) fn peers_object(
     })
 }
 
-/// Returns a reason not to replace the master, based on one replica's `CLUSTER NODES` output (`peers`). With
-/// `is_certain`, the master is known to be gone, so the replica's belief that it is alive is ignored.
+/// Returns a reason not to replace the master, based on one replica's `CLUSTER NODES` output (`peers`). `is_certain`
+/// means that the master is known to be gone. It then does not matter if the replica still sees the master as alive.
 fn objection(
     cluster: &Cluster,
     index: usize,

@@ -1,6 +1,6 @@
-//! Handles a replica of a replica set that a Sentinel or an operator has promoted. If clients may have moved to that
-//! node, the stored topology follows, because undoing the promotion would lose their writes. A second master beside a
-//! working master is demoted.
+//! Handles a replica that a Sentinel or an operator has promoted to master of its replica set. If clients may already
+//! use that node, Portolan stores it as the master. Undoing the promotion would lose their writes. If the old master
+//! still works, the promoted node is demoted instead.
 
 use portolan_engine::{ClusterState, Probe, Role};
 use portolan_types::message;
@@ -42,8 +42,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     plan.events.extend(given_up(cluster.engine, shard.index, had, shared).1);
 }
 
-/// The replica that Sentinels with a quorum have promoted. It is accepted even if Portolan does not know it to have all
-/// data.
+/// The replica that Redis Sentinels have promoted while they had a quorum. Portolan accepts it as master, even without
+/// knowing that it has all data.
 fn chosen_by_sentinels<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,
@@ -65,8 +65,8 @@ fn promoted_replica<'a>(
     shard: ProbedShard<'a>,
     plan: &mut RoundPlan,
 ) -> Option<(&'a Node, &'a Probe)> {
-    // Distinguish a promoted replica from a former master that was never demoted. Only the promoted replica has the
-    // topology version of the last failover or a later one.
+    // A node that calls itself master may be a promoted replica, or a former master that was never demoted. Only a
+    // promoted replica has a topology version at least as new as the last failover.
     let current = shard.shard.forks.newest()..=inputs.cluster.version;
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master

@@ -37,7 +37,7 @@ pub(in crate::control) enum Repair {
     Hold,
     /// Keep the master from accepting writes until the next topology version.
     Fence,
-    /// Keep the master from sending a copy of its data, or let it send one again.
+    /// With `true`, keep the master from sending replicas a full copy of its data. With `false`, allow that again.
     Withhold(bool),
     /// Let the replica follow its master again.
     Release,
@@ -104,8 +104,8 @@ fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         );
         plan.events.push((EventKind::TopologyPushed, text));
     }
-    // Raise the topology version once a restarted master has passed its data check. Its writes were blocked for that
-    // check, and only a higher version unblocks them.
+    // A restarted master's writes are blocked until its data has been checked. Only a higher topology version unblocks
+    // them, so raise the version once the check has passed.
     let is_stuck = |(id, version): (&NodeId, &u64)| {
         *version == plan.cluster.version && !plan.unchecked.contains(id)
     };
@@ -131,8 +131,9 @@ impl Patient<'_> {
         let (holds, id) = (&self.inputs.observation.holds, &self.node.id);
         match (restraint, self.seen) {
             (Restraint::Hold, Ok(probe)) => {
-                // Also disable replication on a replica-set node that has forgotten that it is a replica. The setting
-                // persists, so the node does not copy its master when it is made a replica again.
+                // A node of a replica set may have forgotten that it is a replica. Disable replication on such a node
+                // too. The setting persists, so the node will not copy its master's data when it becomes a replica
+                // again.
                 let has_forgotten = !self.shard.cluster.mode.is_sharded()
                     && probe.cluster_state == ClusterState::Outside;
                 ((probe.role == Role::Slave || has_forgotten) && !probe.is_held)

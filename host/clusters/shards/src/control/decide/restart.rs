@@ -2,9 +2,9 @@
 //! or a truncated log. Its replicas are kept from replicating until the check is done, so that they do not copy the
 //! loss.
 //!
-//! A restarted master counts as failed if it has less data than before, or if it cannot prove that it has all data of a
-//! replica. The replica with the most data replaces it at once. The members need not vote, because the evidence is the
-//! nodes' answers and not their silence.
+//! A restarted master counts as failed if it has less data than before. It also does if it cannot prove that it has all
+//! of a replica's data. The replica with the most data replaces it at once. The members need not vote, because the
+//! nodes' own answers prove the failure.
 //!
 //! `ahead` and `lineage` measure what is missing, this module gives the [`Verdict`], and `replace` carries out a failover.
 
@@ -27,9 +27,8 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// If a replica is at least this many log entries ahead of its restarted master, the difference is not reported as lost
-/// writes. So large a difference comes from the filler entries that Portolan writes to a Kvrocks replica to force a
-/// full resync.
+/// A replica can be ahead of its restarted master. A lead of at least this many log entries is not reported as lost
+/// writes. It comes from the filler entries that Portolan writes to a Kvrocks replica to force a full resync.
 const PADDING: u64 = 50_000;
 
 /// The leader's decision about a restarted master that may have lost data. The first variant that applies is chosen.
@@ -60,8 +59,8 @@ struct Restart<'a> {
     lost: Option<Amount>,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
-    /// The replicas that still have data which the master lost in its restart, and so prove the loss. They cannot be
-    /// promoted, because their data has since been mixed with other writes.
+    /// Replicas that prove that the master lost data in its restart, because they still have that data. They cannot be
+    /// promoted: their data has since been mixed with other writes.
     witnesses: Vec<ReplicaAhead<'a>>,
 }
 
@@ -164,9 +163,8 @@ impl<'a> Restart<'a> {
             })
             .filter_map(replica_ahead)
             .partition(|it| it.probe.is_linked);
-        // A replica that is marked as needing a full resync cannot be promoted. But if it is ahead of the master with
-        // writes that it got from that master before the master's restart, that proves that the master has lost those
-        // writes.
+        // A replica that needs a full resync cannot be promoted, but it still serves as evidence. It may have writes
+        // from before the master's restart that the master now lacks. That proves that the master has lost them.
         let is_news = lost.is_some() || shard.shard.loss.is_none();
         let strayed = shard.answering().filter(|(node, _)| {
             is_news && node.needs_resync && has_its_writes(inputs, shard, node)
@@ -199,23 +197,24 @@ impl<'a> Restart<'a> {
     fn missing(&self) -> Option<Amount> {
         let seen_now = self.witnesses.iter().map(|it| it.missing).chain(self.lost).max();
         match self.probe.lineage {
-            // With Redis and Valkey, report the size of the loss as it was first measured. A fresh comparison of key
-            // counts would be distorted by keys that clients have deleted since.
+            // With Redis and Valkey, report the restarted master's data loss as it was first measured. Comparing key
+            // counts again would mislead, because clients may have deleted keys since.
             Some(_) => self.earlier_loss().or(seen_now),
             None => self.earlier_loss().max(seen_now),
         }
     }
 
-    /// The size of the master's data loss as it was stored earlier, while a replica still had the lost data. Measuring
-    /// the loss again could underestimate it, because the master's new writes reduce the difference.
+    /// The stored size of the data loss that the master suffered in a restart. It was measured while a replica still
+    /// had that data. Measuring again could give too small a value, because the master's new writes reduce the
+    /// difference.
     fn earlier_loss(&self) -> Option<Amount> {
         let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
         Some((loss.count, loss.unit))
     }
 
-    /// Finds a replica that is down, may still have the data that the master lost, and will not lose that data by
-    /// resyncing from the master when it returns. With Redis or Valkey, the master prevents this by refusing full
-    /// resyncs. With Kvrocks, the replica's replication must have been stopped before it went down.
+    /// Finds a replica that is down and may still have the data that the master lost. The replica must also be unable
+    /// to resync from the master when it returns, which would erase that data. With Redis or Valkey, the master ensures
+    /// this by refusing full resyncs. With Kvrocks, replication must have been stopped before the replica went down.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {
@@ -300,8 +299,8 @@ pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &
     }
 }
 
-/// Whether the check of a restarted master should wait for a replica. That is so if a replica may have more data, and
-/// is loading, briefly unreachable or not yet configured.
+/// Whether to wait for a replica before checking a restarted master for lost data. The check waits for a replica that
+/// may have more data but is not ready. Not ready means loading, briefly unreachable or not yet configured.
 pub(in crate::control) fn awaits_replica(
     health: &ProbeHistory,
     shard: ProbedShard<'_>,
@@ -312,8 +311,8 @@ pub(in crate::control) fn awaits_replica(
         |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
     shard.replicas().any(|(node, seen)| match seen {
         _ if node.needs_resync => false,
-        // A replica whose replication is paused may be ahead of the restarted master and have missed the last failover.
-        // Postpone checking the master for data loss until such a replica has the current topology.
+        // A replica with paused replication may have more data than the restarted master, and may have missed the last
+        // failover. Wait until such a replica has the current topology before checking the master for data loss.
         Ok(probe)
             if probe.is_held && probe.sequence > master.sequence && has_missed_failover(probe) =>
         {
@@ -322,8 +321,8 @@ pub(in crate::control) fn awaits_replica(
         _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !health.is_down(&node.id),
-        // Postpone the check of the master for a replica that has forgotten that it is one. It must first be configured
-        // as a replica again, with replication paused so that it keeps its data.
+        // This replica has lost its replication settings, so postpone checking the restarted master for data loss. The
+        // node must first be made a replica again, with replication paused so that it keeps its data.
         Ok(probe) => {
             !shard.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
         }

@@ -25,8 +25,8 @@ pub(super) enum NodeState {
     TakingOver,
     /// A restarted master that is about to be compared with its replicas.
     Unproven,
-    /// A restarted master that cannot be trusted until a certain replica answers, because that replica may have more
-    /// data.
+    /// A restarted master that may have lost data. One of its replicas may have more, but has not answered yet. The
+    /// master is not trusted until that replica answers.
     Suspect,
     /// A master that has lost data, but keeps the master role until an operator decides what to do.
     Diminished,
@@ -51,7 +51,7 @@ pub(super) enum NodeState {
 pub(super) enum MasterData {
     /// The master has the shard's data.
     Sound,
-    /// The master may have less data than its replicas, at present or when it returns.
+    /// The master may have less data than its replicas, either now or when it is back up.
     InDoubt,
     /// The master is presumed to be alive with its data intact. The leader cannot reach it, but no majority of voters
     /// finds it down, and nothing suggests a restart.
@@ -75,8 +75,8 @@ impl MasterData {
             (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Self::InDoubt,
             (Err(_), Some(votes)) if votes.is_majority() => Self::InDoubt,
             (Err(_), _) if evidence.has_ended => Self::InDoubt,
-            // If the master may have restarted, its data is not trusted even when other voters reach it. They may have
-            // reached a new process, whose data nobody has checked.
+            // Other voters may reach a master that the leader cannot. Do not trust its data if it may have restarted.
+            // The voters may have reached a new process, whose data nobody has checked.
             (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Self::Elsewhere,
             _ => Self::Unknown,
         }
@@ -84,8 +84,8 @@ impl MasterData {
 }
 
 impl NodeState {
-    /// Derives the state of a node. `shard` must include the changes already decided in `plan`. `rival` is the
-    /// controller other than Portolan that is in charge of the cluster, if any.
+    /// Derives the state of a node. `shard` must include the changes that this probe round has already decided
+    /// (`plan`). `rival` is set if a controller other than Portolan is in charge of the cluster.
     pub(super) fn of(
         shard: ProbedShard<'_>,
         (node, seen): (&Node, &ProbeResult),
@@ -116,8 +116,8 @@ impl NodeState {
                 Self::of_master(shard, (node, probe), master, plan)
             }
             (Ok(probe), None) if is_keeper && !probe.is_linked => Self::Keeper,
-            // Keep this replica from copying its master until an operator has accepted the loss of the writes that only
-            // the replica has.
+            // This replica has writes that its master lacks, and copying the master would erase them. Block that copy
+            // until an operator has accepted the loss.
             (Ok(probe), None)
                 if probe.is_held && node.needs_resync && shard.shard.loss.is_some() =>
             {
@@ -133,8 +133,8 @@ impl NodeState {
         data: MasterData,
         plan: &RoundPlan,
     ) -> Self {
-        // The state `Diminished` is for a master that has lost data but keeps serving clients. It does not apply in
-        // cluster mode to a master without a topology, which cannot serve any.
+        // The state `Diminished` is for a master that has lost data but keeps serving clients. In cluster mode, a
+        // master without a topology cannot serve clients. So that state does not apply to it.
         let can_serve =
             probe.cluster_state != ClusterState::Outside || !shard.cluster.mode.is_sharded();
         match data {

@@ -7,9 +7,9 @@
 //! | `Withhold` | not possible | delays full copies for decades |
 //! | `Fence` | gives up its slots, or follows a master that does not exist | pauses its writes; in cluster mode, waits for replicas |
 //!
-//! Three restrictions are applied elsewhere. A replaced master's writes are blocked by the code that sends topologies,
-//! which API requests use too. `is_kept_from_elections` and `is_volatile` are set by operators and migrations, whatever
-//! the node's state.
+//! Three restrictions are not in these tables. The first blocks a replaced master's writes. The code that sends
+//! topologies applies it, because API requests use that code too. The other two are `is_kept_from_elections` and
+//! `is_volatile`. Operators and migrations set them, whatever the node's state.
 
 use portolan_engine::{ClusterMode, EngineKind};
 
@@ -29,7 +29,7 @@ pub(super) enum Restraint {
 /// How far the leader may go in repairing a node. Each level also allows the commands of the levels before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
-    /// The node gets no command, apart from those that restrict its replication or writes.
+    /// The leader sends the database node no commands, except to block its replication or writes.
     Nothing,
     /// The leader may send the node the cluster's topology, but must not unblock its replication or writes.
     Topology,
@@ -39,8 +39,8 @@ pub(super) enum Care {
     Copy,
 }
 
-/// What the leader does with a node in a given state: the blocks on replication or writes to apply, in order, and which
-/// repair commands are allowed afterwards.
+/// What the leader does with a database node in a given state. The first part lists the blocks on replication or writes
+/// to apply, in order. The second says which repair commands are allowed afterwards.
 pub(super) type Treatment = (&'static [Restraint], Care);
 
 pub(super) fn of(kind: EngineKind, mode: ClusterMode, state: NodeState) -> Treatment {
@@ -85,9 +85,9 @@ fn of_redis_set(state: NodeState) -> Treatment {
     }
 }
 
-/// Returns which blocks to apply to a Redis or Valkey cluster node in `state`, and which repairs are allowed. A
-/// restarted master needs no write block during its data check, because it refuses writes for its first two seconds
-/// anyway.
+/// Returns the restrictions to put on a Redis or Valkey cluster node in `state`, and which repairs are allowed. Writes
+/// to a restarted master are not blocked while its data is checked. Such a master refuses writes for its first two
+/// seconds anyway.
 #[rustfmt::skip]
 fn of_redis_cluster(state: NodeState) -> Treatment {
     use NodeState::*;

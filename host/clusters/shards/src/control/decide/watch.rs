@@ -64,8 +64,9 @@ fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     Some(node.addr.clone())
 }
 
-/// Clears two warnings of a shard that Portolan only watches, once they are resolved: a data loss that an operator has
-/// accepted, and the `needs_resync` flag of a Redis or Valkey replica that has since received a full copy.
+/// Clears two resolved warnings of a shard that Portolan only watches. A data loss is cleared once an operator has
+/// accepted it. The `needs_resync` flag of a Redis or Valkey replica is cleared once the replica has received a full
+/// copy.
 fn forget_mended(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(_))) = shard.master() else {
         return;

@@ -43,8 +43,8 @@ impl DataReading {
         }
     }
 
-    /// Copies a replica's replication position from before its restart into `probe`, its current probe result, because
-    /// the server forgets the position when it restarts. Returns `None` and changes nothing if the append-only file has
+    /// Puts a restarted replica's earlier replication position into `probe`, its current probe result. The server
+    /// itself forgets the position when it restarts. Returns `None` and changes nothing if the append-only file has
     /// shrunk or keys are missing.
     pub(super) fn restore_position(&self, probe: &mut Probe) -> Option<()> {
         let (was, is) = (self.lineage.as_ref()?, probe.lineage.as_mut()?);

@@ -14,7 +14,8 @@ use crate::nodes::has_timed_out;
 use crate::options::ShardsOptions;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// Whether a replaced master in cluster mode has not heard of its successor yet.
+/// Whether a node in cluster mode still reports itself as master, although it has been replaced. It has not heard of
+/// its successor yet.
 fn is_deposed(node: &Node, probe: &Probe) -> bool {
     probe.cluster_state == ClusterState::Gossip
         && (node.role, probe.role) == (Role::Slave, Role::Master)
@@ -22,8 +23,8 @@ fn is_deposed(node: &Node, probe: &Probe) -> bool {
 }
 
 impl ProbeHistory {
-    /// Fills in the replication id and offset that a replica forgot in a restart, using its last probe result before
-    /// the restart. This edits the probe results in `seen`, and applies until the replica reconnects.
+    /// A replica may forget its replication id and offset in a restart. This fills them into its probe result in
+    /// `seen`, from the last probe before the restart. It does so until the replica reconnects.
     pub(in crate::control) fn restore_positions(
         &mut self,
         cluster: &Cluster,
@@ -171,8 +172,8 @@ impl ProbeHistory {
         health.has_only_ended = is_leading;
     }
 
-    /// Builds a `writes-lost` event if the new master overwrote its data just before its promotion, with a full copy
-    /// from an old master that had restarted with less data.
+    /// Builds a `writes-lost` event if the new master lost data just before its promotion. This happens when the old
+    /// master restarts with less data, and the replica then takes a full copy from it.
     fn loss_by_late_copy(
         &self,
         shard: ProbedShard<'_>,
@@ -208,8 +209,8 @@ impl ProbeHistory {
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
         let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
-        // A master may restart after it is added to the cluster and before its first probe, and its data must then be
-        // checked too. So record the server process that ran when the master was added as the trusted one.
+        // A master may restart between being added to the cluster and its first probe. Its data must be checked in that
+        // case too. So trust only the server process that was running when the master was added.
         if node.role == Role::Master
             && shard.replaced.is_none()
             && self.reading(&node.id).is_none()
@@ -233,8 +234,8 @@ impl ProbeHistory {
         if node.role == Role::Master {
             health.as_master = Some((probe.into(), slots.clone()));
         }
-        // If the node has restarted, forget its full copy in progress. The restart can remove the marker whose absence
-        // signals completion, so the copy would wrongly look complete.
+        // If the node has restarted, stop tracking its full resync. A marker on the node disappears when a resync
+        // completes. A restart can remove it too, so the resync would wrongly look complete.
         health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.has_restored_position = health.before_restart.is_some();

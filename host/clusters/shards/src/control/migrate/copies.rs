@@ -81,8 +81,9 @@ impl Migrator<'_> {
         }
         let goal = match seen {
             Ok(probe) => probe.sequence,
-            // The target master does not answer, so rely on the stored `has_synced` flags to tell whether one of its
-            // replicas has the migrated keys. A replica that missed part of the import has lost that flag.
+            // The migration's target master does not answer. Use the stored `has_synced` flags of its replicas to tell
+            // whether one of them has the migrated keys. The flag is cleared on a replica that missed part of the
+            // import.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
                 let reason = message!(
                     "cluster-target-no-replica-keys",
@@ -106,8 +107,8 @@ impl Migrator<'_> {
         (next, ids.zip(reached).collect())
     }
 
-    /// Returns a reason to make a slot migration wait, if its target master's process has exited since it received the
-    /// keys. The last keys may then be neither on that master's disk nor on a replica.
+    /// Returns why a slot migration must wait, if the target master's process has exited since it received the keys.
+    /// The last keys may then be missing from both that master's disk and its replicas.
     async fn may_have_lost_import(
         &self,
         cluster: &Cluster,

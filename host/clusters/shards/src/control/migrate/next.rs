@@ -21,8 +21,8 @@ pub(super) enum NextStep {
     /// Ask the source shard's master to start the slot migration.
     Start {
         source: NodeId,
-        /// Whether the source or the target remembers an earlier migration of the same slots. If so, their record of a
-        /// finished migration does not prove that this attempt succeeded.
+        /// Whether the source or target node remembers an earlier migration of the same slots. If so, a node that
+        /// reports a finished migration may mean the earlier one, so that does not prove success.
         was_there: bool,
         /// Whether the migration's source master saves its topology to disk. That must be switched off during the
         /// migration.
@@ -45,8 +45,8 @@ pub(super) enum NextStep {
     Conflicts(u64),
     /// This attempt of the migration has failed, for this reason.
     Retry(Message),
-    /// Retry the migration after moving another slot out of the source shard and back. Kvrocks refuses to resend the
-    /// slots that it sent last, and the detour makes it forget them.
+    /// Retry the migration after a detour: move another slot out of the source shard and back. Kvrocks refuses to
+    /// migrate the same slots twice in a row, and the detour makes it forget them.
     RetryAfter(Detour, Message),
     /// The migration has failed, and no further attempt can help.
     GiveUp(Message),
@@ -156,8 +156,8 @@ impl Migrator<'_> {
             return NextStep::Wait(reason);
         }
         // A Kvrocks master refuses writes to the slots of its latest outgoing migration, even if that migration failed.
-        // Migrate another slot away and back so that the master accepts those writes again, even if the failed
-        // migration is not retried.
+        // To lift this block, migrate another slot away and back. Do so even if the failed migration will not be
+        // retried.
         if let NextStep::Retry(reason) = &next
             && job.state == JobState::Running
             && !cluster.uses_gossip()
@@ -292,8 +292,9 @@ impl Migrator<'_> {
         }
     }
 
-    /// Decides the next step when the source reports that it has already sent the slots to `holder`, although the
-    /// topology does not show that. The slots may have been migrated by hand, or the source's report may be outdated.
+    /// Decides the next step of a slot migration. The source node reports that it has already sent the slots to the
+    /// node `holder`, but the topology does not show that. Someone may have migrated them by hand, or the report may be
+    /// outdated.
     async fn look_for_keys(
         &self,
         cluster: &Cluster,
@@ -310,8 +311,8 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // The migration's slots are already served by the master of the shard that contains the node `holder`.
-                // Record that shard as the owner of the slots, so that the migration continues from that shard.
+                // The master of `holder`'s shard already serves the slots that are being migrated. Record that shard as
+                // their owner, so that the migration continues from there.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
@@ -410,11 +411,10 @@ impl Migrator<'_> {
         }
     }
 
-    /// Whether the keys that the node `holder` has received are on the current master of the target shard.
+    /// Whether the target shard's current master has the keys that were migrated to the node `holder`.
     ///
-    /// The keys are there if `holder` was the master when they arrived, because it has replicated them to any
-    /// successor. They do not count as there if `holder` had already been replaced as master by then, or has restarted
-    /// since.
+    /// It has them if `holder` was the master when they arrived, because `holder` then replicated them to any
+    /// successor. The answer is no if `holder` had already been replaced by then, or has restarted since.
     async fn is_at_target(
         &self,
         cluster: &Cluster,
@@ -511,7 +511,7 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
             "the migration has failed: its target {target} {error}"
         )
     })?;
-    // Between two attempts of a migration, believe the target's report of a finished import only if the source still
+    // Between two attempts of a migration, the target may report a finished import. Believe it only if the source still
     // blocks writes to the slots. Otherwise the source may have newer writes that the target lacks.
     let is_current = job.state.is_under_way()
         || arrival == Arrival::Remembered

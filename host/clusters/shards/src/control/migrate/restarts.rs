@@ -36,8 +36,8 @@ impl Migrator<'_> {
         readings.unchecked(master, &probe)
     }
 
-    /// The reason to wait if a Kvrocks source has an old topology. Such a source still thinks that it owns the slots
-    /// that it sent last, and starting another migration would lift its ban on writes to them.
+    /// Returns a reason to delay a migration if its Kvrocks source node has an old topology. That node still thinks
+    /// that it owns the slots that it last sent away. Starting another migration would unblock writes to them.
     pub(super) async fn outdated(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
         let state = self.nodes.probe(cluster, master).await.ok()?.cluster_state;
@@ -81,10 +81,10 @@ impl Migrator<'_> {
         Ok(())
     }
 
-    /// Keeps the replicas of a migration's source out of the cluster's own failover elections during the migration. A
-    /// replica elected that way would serve a half-moved slot as if it had all keys, whereas Portolan restores the
-    /// slot's MIGRATING state when it promotes a replica. The replicas may take part again once they get a topology
-    /// after the migration.
+    /// During a migration, keeps the source shard's replicas out of the cluster's own failover elections. An elected
+    /// replica would serve a half-moved slot as if it had all keys. When Portolan promotes a replica itself, it
+    /// restores the slot's MIGRATING state. The replicas may take part again once they get a topology after the
+    /// migration.
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
@@ -132,8 +132,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// Reports possibly lost writes for migration attempts whose outcome is unknown because both the source and the
-    /// target master were restarted or replaced. Returns whether the migration queue has changed.
+    /// Reports that writes may be lost if a migration attempt's outcome is unknown. That happens when both its source
+    /// and its target master were restarted or replaced. Returns whether the migration queue has changed.
     pub(super) async fn settle_attempts(
         &self,
         cluster: &Cluster,
@@ -148,9 +148,8 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
-            // Do not count the writes that the migration's target master has lost until the leader has checked it after
-            // its restart. If it came back empty, it may yet be replaced by a replica whose sequence number shows that
-            // it still has those writes.
+            // The migration's target master has restarted. Do not count its writes as lost until the leader has checked
+            // its data. If it came back empty, a replica that still has those writes may yet replace it.
             if is.sequence <= was.sequence
                 && is.process != was.process
                 && self.unchecked(cluster, to).await.is_some()

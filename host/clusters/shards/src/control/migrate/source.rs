@@ -1,9 +1,10 @@
 //! Keeps the Kvrocks master that is the source of a migration from accepting writes to slots whose keys it has sent
 //! away.
 //!
-//! Only the source's running process knows that the keys have left. So the source does not persist its topology during
-//! a migration, and serves nothing if it restarts. A restarted source, or a replica that replaces it, gets no topology
-//! until the target has reported whether the slots arrived (`DesiredTopology::sent_by`).
+//! Only the source's running process knows that the keys have left. So the source does not save its topology to disk
+//! during a migration, and serves nothing if it restarts. Portolan then withholds the topology until the target has
+//! reported whether the slots arrived (`DesiredTopology::sent_by`). The same holds for a replica that replaces the
+//! source.
 
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ use crate::model::{Cluster, Node};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Migrator<'_> {
-    /// Why a slot migration attempt must not count as failed yet, if there is such a reason. Once it counts as failed,
-    /// the source shard gets its slots back.
+    /// Returns the reason to wait before declaring a slot migration attempt failed, or `None` if there is none. A
+    /// failed attempt gives the slots back to the source shard.
     pub(super) async fn unsettled(
         &self,
         cluster: &Cluster,
@@ -41,8 +42,8 @@ impl Migrator<'_> {
                 let _ = self.nodes.door(cluster).abort_import(transfer).await;
                 message!("cluster-target-still-importing", "its target {target} is still importing")
             }
-            // Wait for an unresponsive target to report whether the slots have arrived, unless its process has exited.
-            // After a restart it would no longer know.
+            // The migration's target does not answer. Keep waiting for it to report whether the slots have arrived. Do
+            // not wait if its process has exited, because a restarted target no longer knows.
             Err(error)
                 if self.is_withheld(cluster, job).await && !engine.has_ended(target).await =>
             {
@@ -67,8 +68,8 @@ impl Migrator<'_> {
         (since.elapsed() < PATIENCE).then_some(reason)
     }
 
-    /// Whether a migration's source master was restarted or replaced. Such a master is sent no topology until it is
-    /// known whether the slots have reached the target.
+    /// Whether a migration's source master was restarted or replaced. Portolan then sends it no topology until it knows
+    /// whether the slots have reached the target.
     async fn is_withheld(&self, cluster: &Cluster, job: &Job) -> bool {
         let Some(source) = source(cluster, job) else {
             return false;
@@ -113,7 +114,8 @@ impl Migrator<'_> {
         Some((EventKind::Conflict, text))
     }
 
-    /// The master that sent a just-finished migration's slots, if it has been demoted to a replica since.
+    /// Finds the master that sent the slots of a migration that has just finished. Returns it only if it has since
+    /// become a replica.
     ///
     /// Such a Kvrocks node needs a full copy. It deletes the migrated keys locally when it gets its next topology.
     /// Those deletions advance its sequence number, so replication would skip as many of its master's writes.

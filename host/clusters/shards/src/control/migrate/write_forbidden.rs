@@ -12,8 +12,8 @@ use portolan_types::{Message, message};
 use crate::migration::Job;
 use crate::model::{Cluster, ShardTraits};
 
-/// A migration of one slot to another shard and back. A Kvrocks node refuses writes to the slots that it most recently
-/// migrated away, even once it owns them again. Migrating a different slot away makes them writable.
+/// A workaround for Kvrocks that migrates one slot to another shard and back. A Kvrocks node refuses writes to the
+/// slots that it last migrated away, even after it owns them again. Migrating a different slot away lifts that block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) slot: SlotRange,
@@ -22,8 +22,9 @@ pub(super) struct Detour {
     pub(super) back: u64,
 }
 
-/// Picks a slot to move from the shard at `index` to another shard and back. Kvrocks refuses writes only to the slots
-/// that it sent last, so this makes `forbidden` writable again. `None` if there is no other slot or no other shard.
+/// Picks a slot to move from the shard at `index` to another shard and back. The purpose is to make the slots in
+/// `forbidden` writable again. This works because Kvrocks refuses writes only to the slots that it sent away last.
+/// `None` if there is no other slot or no other shard.
 pub(super) fn detour(
     cluster: &Cluster,
     job: &Job,

@@ -68,8 +68,8 @@ impl Driver {
         }
     }
 
-    /// Picks a node for a fault, with the index of its shard. It is mostly a master, and mostly at an end of a running
-    /// migration if there is one.
+    /// Picks the node that gets the next simulated fault, and returns it with its shard's index. Prefers masters.
+    /// During a slot migration, also prefers the source and target shards.
     fn victim(&mut self, cluster: &Cluster) -> (usize, NodeAddr) {
         let mut shard = self.below(cluster.shards.len());
         let jobs = self.stage.history.jobs();

@@ -17,7 +17,8 @@ use super::stage::RedisStage;
 /// The longest time between storing a failover and the successor's takeover. The old master accepts writes meanwhile.
 const TAKING_OVER: Duration = Duration::from_secs(5);
 
-/// The writes that the master of their slot does not have, each with the index of that shard.
+/// The acknowledged writes whose key is missing at the master that owns its slot. Each comes with the index of that
+/// master's shard.
 fn missing(stage: &RedisStage) -> Vec<(usize, Acknowledged)> {
     let cluster = stage.journal.cluster();
     let masters = (0..cluster.shards.len()).map(|shard| stage.master(shard).unwrap());

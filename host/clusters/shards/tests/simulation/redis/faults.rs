@@ -153,8 +153,8 @@ impl Driver<'_> {
         self.stranger.is_some() && !self.faults.values().any(|it| matches!(it, Fault::Displaced(_)))
     }
 
-    /// Stops a server, and gives its IP address to the foreign server. The stopped server's host name still points to
-    /// that address.
+    /// Kills a server and gives its IP address to an unrelated server outside the cluster. The killed server's host
+    /// name still points to that address.
     async fn displace(&mut self, server: ServerId) {
         let world = &self.stage.world;
         self.stage.trace.note(format!("{server} is killed"));
@@ -174,8 +174,8 @@ impl Driver<'_> {
         let (server, world) = (one_of(&mut self.random, &servers), &self.stage.world);
         let fault = self.faults.remove(&server);
         if let Some(Fault::Displaced(ip)) = fault {
-            // To end the fault, bring back the node whose IP address a foreign server has taken. If nodes use host
-            // names, the node gets a new IP address, so the foreign server can stay where it is.
+            // In this fault, an unrelated server has taken the node's IP address. End it by bringing the node back. If
+            // nodes use host names, the node gets a new IP address, and the other server can stay.
             let back_to = (!self.stage.layout.is_named).then_some(ip);
             self.stranger
                 .iter()

@@ -61,9 +61,9 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-/// Tests a master that restarts with all its data just after Portolan has stored the decision to replace it. The
-/// replica's takeover is delayed, by a stall of that master or by the leader's death, until the restarted master has
-/// accepted writes.
+/// Tests a master that restarts with all its data just after Portolan has stored the decision to replace it. The test
+/// delays the replica's takeover by stalling that master or killing the leader. Meanwhile, the restarted master accepts
+/// writes.
 async fn return_whole(stage: &Arc<RedisStage>, mut random: StdRng) {
     stage.create(&mut random).await;
     let clients = clients::start(stage, &mut random);

@@ -52,7 +52,8 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
     true
 }
 
-/// Acts as an operator who approves each of the cluster's own servers that Portolan could not identify.
+/// Acts as an operator in the simulation. Approves each server that Portolan could not identify, provided that it
+/// really belongs to the cluster.
 pub(super) async fn adopt_nodes(stage: &RedisStage) {
     let shards = stage.shards();
     for addr in awaiting_adoption(&shards).await {

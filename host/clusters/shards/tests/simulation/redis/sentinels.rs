@@ -53,8 +53,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
         }
     }
     if was_emptied {
-        // If clients wrote to an emptied node before the first probe, it looks like a foreign server, so the operator
-        // must confirm that it is the same node.
+        // A node that lost its data looks like a foreign server if clients write to it before the first probe. The
+        // operator must then confirm that it is the same node.
         recovery::adopt_nodes(stage).await;
     }
     if random.random() {

@@ -15,9 +15,9 @@ use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
-/// The only command that Portolan may send to a server that is not a node of its cluster. When a master has just
-/// exited, Portolan pauses writes on any server that is loading data at the master's address, since a loading server
-/// cannot be identified.
+/// The only command that Portolan may send to a server outside its cluster. It is sent when a master has just exited
+/// and a server at its address is loading data. A loading server cannot be identified, so Portolan pauses its writes in
+/// any case.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
 pub(super) struct Stranger {
@@ -74,8 +74,8 @@ impl Stranger {
     }
 }
 
-/// All of the foreign server's keys were written since its start. So it resembles a master that restarted empty and was
-/// then filled by clients.
+/// An unrelated server gets the host name of a dead master. All its keys were written since it started. So it looks
+/// like that master after an empty restart and new client writes.
 #[test]
 fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     simulate(async {
@@ -129,7 +129,8 @@ fn a_freshly_written_server_is_the_old_master_only_just_after_a_failover() {
 
 #[test]
 fn a_replaced_master_with_new_keys_is_told_from_a_stranger_with_shared_keys() {
-    // Each case: how many keys the master had, how many of them a foreign server shares, and how many further keys the
+    // Each case has three numbers. The first is how many keys the master had. The second is how many of those an
+    // unrelated server also has, or `None` if the master itself returns. The third is how many further keys the
     // returning server has.
     for (early, shared, late) in
         [(40, None, 20), (40, Some(25), 20), (3, Some(3), 2), (20, Some(20), 60)]

@@ -27,9 +27,9 @@ fn is_self_connected(stream: &TcpStream) -> bool {
     matches!((stream.local_addr(), stream.peer_addr()), (Ok(own), Ok(peer)) if own == peer)
 }
 
-/// Decides whether an error in reaching `address` is the target's fault or this host's. Errors not known to come from
-/// the network or the target count as this host's, such as no free file descriptors, a local firewall rule or an
-/// unsupported address family.
+/// Decides whether an error in reaching `address` is the target's fault or this host's. An error counts as this host's
+/// unless it is known to come from the network or the target. Examples of local faults are no free file descriptors, a
+/// local firewall rule and an unsupported address family.
 pub(super) fn unreachable(address: IpAddr, error: &io::Error) -> ProbeFailure {
     match error.kind() {
         ErrorKind::ConnectionRefused

@@ -1,5 +1,5 @@
-//! The cases in which the service's own site order does not decide which site serves an ISP line: following a cluster's
-//! masters, handing over to a named site in an evacuation, and returning the line afterwards.
+//! Overrides of a service's own site order when a site is chosen for an ISP line. The line may follow a cluster's
+//! masters. It may go to a named site during an evacuation, and return afterwards.
 
 use portolan_dns::SiteCode;
 use portolan_types::{Message, message};
@@ -18,8 +18,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
     pub(super) fn by_masters(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let cluster = self.service.followed()?;
         let masters = self.view.masters(&cluster)?;
-        // When the cluster's masters move to another site, the ISP line follows at once. If they stay and their site
-        // flaps, the line returns to that site only once it is stable.
+        // If the cluster's masters move to another site, the ISP line follows them at once. If they stay at a site that
+        // keeps going up and down, the line returns only once that site is stable.
         let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
         // Ignore an evacuation when judging the site's health, because an evacuated site keeps the ISP line until the
         // cluster's masters have left it.
@@ -62,8 +62,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         sites.contains(to).then(|| self.directed(sites, |sites| self.why(sites, false)))
     }
 
-    /// The site that was named to take over from the evacuated site, if the evacuated site serves or served this ISP
-    /// line.
+    /// The site chosen to take over from the site that is being evacuated. `None` unless the evacuated site serves this
+    /// ISP line, or served it before.
     pub(super) fn successor(&self) -> Option<&'a SiteCode> {
         let evacuated = self.view.evacuated()?;
         evacuated.to.as_ref().filter(|_| self.owns(&evacuated.site) || self.former().is_some())
@@ -84,8 +84,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// Returns which sites served the ISP line before a site was evacuated. The caller saves this in `owner`, the
-    /// line's new assignment to sites, so that the old assignment can be restored when the evacuation ends.
+    /// Returns which sites served the ISP line before a site was evacuated. The caller stores this in the line's new
+    /// assignment, `owner`. The old assignment is restored from it when the evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -116,9 +116,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // Count the end of the evacuation as a move of the ISP line, so that the policy plugin cannot move the line
-        // again for `hold_ms`. The plugin's latest proposal dates from the evacuation, and would take the line away
-        // from the site that has just returned.
+        // Count the end of the evacuation as a move of the ISP line. This keeps the policy plugin from moving the line
+        // again for `hold_ms`. The plugin's latest proposal dates from the evacuation, so it would take the line away
+        // from the returned site.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

@@ -81,8 +81,8 @@ impl<S: HealthView> Choice<'_, S> {
             confirmed.steered.get_or_insert_default();
             return Some(confirmed);
         }
-        // After a site failure has forced the ISP line to another site, the policy plugin may move the line again at
-        // once, without waiting for `hold_ms`.
+        // A move forced by a site failure does not start the `hold_ms` waiting time. The policy plugin may then move
+        // the ISP line again at once.
         let moved_ms = is_intact.then_some(self.now_ms);
         Some(Owner {
             why: match is_intact {

@@ -7,8 +7,8 @@ use crate::{EvacuatedSite, MasterSites};
 
 const RETURNING: Health = Health::Returning { at_ms: u64::MAX };
 
-/// A test fixture for the line CT of a service: site sh lists it, and hk and then bj are its fallbacks. Only bj has a
-/// low latency.
+/// A test fixture for one ISP line, `CT`, of a service. The site `sh` is configured to serve it. The fallbacks are `hk`
+/// and then `bj`. Only `bj` has a low latency.
 struct Line {
     service: Service,
     sites: Vec<Site>,

@@ -16,9 +16,9 @@ use crate::catalogue::{check_level, input};
 /// use.
 pub const GRANT_FIELDS: [&str; 4] = ["proxy", "ca", "rotating_credentials", "limits"];
 
-/// Returns the first changed provider field, apart from `hosts`, that needs the permission to grant plugins access.
-/// `before` and `after` are whole provider documents; `before` is null for a new provider. Removing a field counts too,
-/// because a provider without its proxy or CA reaches or trusts more hosts.
+/// Some fields of a DNS provider may be changed only with the permission to grant plugins access. Returns the first
+/// such field that changed, not counting `hosts`. `before` and `after` are whole provider documents; `before` is null
+/// for a new provider. Removing a field counts too: without its proxy or CA, a provider reaches or trusts more hosts.
 pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     let normal = |document: &Value| match Access::deserialize(document) {
         Ok(access) => json!(access),
@@ -26,8 +26,8 @@ pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     };
     let (old, new) = (normal(before), normal(after));
     let changed = GRANT_FIELDS.into_iter().find(|it| old[it] != new[it]);
-    // Changing the plugin of a provider that has a credentials file needs the same permission, because it hands the
-    // credentials to another plugin.
+    // If a provider has a credentials file, changing its plugin hands those credentials to another plugin. So it needs
+    // the same permission as changing what a plugin may access.
     let inherits = !new["rotating_credentials"].is_null() && before["plugin"] != after["plugin"];
     changed.or(inherits.then_some("plugin"))
 }

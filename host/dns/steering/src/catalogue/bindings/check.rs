@@ -15,7 +15,7 @@ use crate::connections::ProviderCalls;
 /// The zones of a DNS account, compared with the zones that are bound to its provider.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccountZones {
-    /// The bound zones that the account has.
+    /// The zones assigned to this DNS provider that exist in its account.
     pub served: Vec<ZoneName>,
     /// The zones that are assigned to this provider in Portolan, but that the provider's account does not have.
     pub missing: Vec<ZoneName>,
@@ -24,7 +24,8 @@ pub struct AccountZones {
 }
 
 impl Bindings {
-    /// Lists the zones of a provider's account, and compares them with its bound zones.
+    /// Lists the zones in a DNS provider's account, and compares them with the zones that Portolan has assigned to that
+    /// provider.
     ///
     /// # Errors
     /// The provider's error, if its API cannot be reached or refuses the credentials.

@@ -76,8 +76,8 @@ pub(super) fn seal_proxy_login(
     seal_or_keep(store, name, secret, spec.proxy_login.as_ref(), stored)
 }
 
-/// Encrypts the TLS client key that a request gives, or keeps the stored key if the request gives the placeholder
-/// `set`. As with credentials, the stored key is not kept if the provider is switched to another plugin.
+/// Encrypts the TLS client key in a request that configures a DNS provider. The placeholder `set` means "keep the
+/// stored key". As with credentials, the stored key is not kept if the provider switches to another plugin.
 pub(super) fn seal_client_key(
     store: &SteeringStore,
     name: &BindingName,

@@ -40,7 +40,8 @@ pub(super) async fn claim_zone(
     let revision = revision_of(&stored);
     let serves = stored.map(|it| it.document);
     if let Some(serves) = &serves {
-        // A concurrent request has just added this provider to the zone, so this request is about to lose the race.
+        // A concurrent request has just added this provider to the zone. So this request's transaction will fail with a
+        // conflict anyway.
         if serves.holders().any(|it| it.binding == *name) {
             return Ok(txn);
         }
@@ -66,13 +67,13 @@ pub(super) async fn claim_zone(
     let after = Serves::new(holders.chain([joining]));
     let txn = crate::changes::begin_history(store, txn, zone);
     // Each provider of a zone has a number, which is part of the key of its stored status. Delete any status that an
-    // earlier provider left under the same number: it would show the new provider as in sync before its records have
-    // been read.
+    // earlier provider left under the same number. Otherwise the new provider would appear in sync before its records
+    // have been read.
     let txn = txn.delete(Space::Steering, keys::status(&copy));
     Ok(write_serves(txn, key, revision, after))
 }
 
-/// Returns why a zone that already has a provider cannot get another, if it cannot.
+/// Checks whether a zone that already has a DNS provider can get another. Returns the reason if it cannot.
 async fn why_not_beside(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -100,10 +101,10 @@ async fn why_not_beside(
 /// Chooses the slot for a provider that is added to a zone: the number under which the provider's state for the zone is
 /// stored. `None` if all slots are taken.
 ///
-/// Each provider of a zone stores its state in a numbered slot. A free slot still records which record sets Portolan
-/// owned at its last provider. So a provider that returns gets its old slot. A provider that replaces the zone's only
-/// provider, often the same account under a new name, gets the most recently written slot. An additional provider gets
-/// an empty slot, if there is one.
+/// Each DNS provider of a zone stores its state in a numbered slot. A freed slot still lists the record sets that
+/// Portolan owned at its last provider. So a provider that returns gets its old slot. A replacement for the zone's only
+/// provider gets the most recently written slot, because it is often the same account under a new name. An additional
+/// provider gets an empty slot, if there is one.
 async fn free_copy(
     store: &SteeringStore,
     name: &BindingName,
@@ -129,8 +130,8 @@ async fn free_copy(
     Ok(chosen.map(|(_, copy)| copy))
 }
 
-/// Adds the writes to `txn` that remove the provider `name` from `zone`. Nothing is deleted at the provider. Without
-/// `force`, fails if the zone has records and no other provider is known to have them all.
+/// Adds writes to `txn` that remove the provider `name` from `zone`. Nothing is deleted at the provider. If the zone
+/// has records, another provider must be known to have them all. `force` skips that check.
 pub(super) async fn release_zone(
     store: &SteeringStore,
     txn: Txn,
@@ -168,7 +169,8 @@ pub(super) async fn release_zone(
     Ok(write_serves(txn, key, revision_of(&serves), staying))
 }
 
-/// Checks that one of the providers that stay has all records of the zone.
+/// Before the DNS provider `leaving` is removed from a zone, checks that a remaining provider has all of the zone's
+/// records.
 async fn check_complete(
     store: &SteeringStore,
     leaving: &BindingName,

@@ -32,7 +32,7 @@ impl Bindings {
         Ok(binding.plugin != "local" && self.store.desired_at_apex(zone, "DNSKEY").await?.is_some())
     }
 
-    /// Refuses to sign a zone for which servers other than the members would answer without signatures.
+    /// Refuses to enable DNSSEC for a zone if name servers other than Portolan's members would serve it unsigned.
     pub async fn check_signable(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         for (name, stored) in self.store.load_bindings(Linearizable).await? {
             let binding = stored.document;

@@ -12,8 +12,8 @@ use super::Bindings;
 use crate::connections::connect_to;
 
 impl Bindings {
-    /// Validates every binding of a plugin against this version of the plugin, without any network request. Returns the
-    /// bindings that fail, each with the reason.
+    /// Checks whether this version of a plugin works with each DNS provider that is configured to use the plugin. Sends
+    /// no network request. Returns the providers that fail, each with the reason.
     pub async fn try_plugin(
         &self,
         version: &Plugin,

@@ -1,8 +1,8 @@
 //! Writes edits of a zone's desired record sets. Every such change goes through [`Records::attempt`].
 //!
-//! The record sets of each domain name are one stored document, and a write succeeds only if the documents that it
-//! changes are still at the revisions it read. A write also rewrites the zone's own document, whose revision is the
-//! zone's `ETag`, but checks that revision only if the request covers the whole zone. So edits of different names never
+//! The record sets of each domain name are one stored document. A write succeeds only if the documents that it changes
+//! are unchanged since it read them. Every write also rewrites the zone's own document, whose revision is the zone's
+//! `ETag`. That revision is checked only if the request covers the whole zone. So edits of different names never
 //! conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,8 +124,8 @@ impl Records {
         self.attempt(&read, attempt).await
     }
 
-    /// Rejects ISP lines that no provider of the zone lists. Lines that the desired records in `scope` already use are
-    /// accepted, so that stored records can always be sent again.
+    /// Rejects ISP lines that none of the zone's DNS providers offers. A line is still accepted if the desired records
+    /// in `scope` already use it. This lets a client always resubmit stored records.
     pub(super) async fn check_lines(
         &self,
         zone: &ZoneName,
@@ -149,8 +149,8 @@ impl Records {
         zone: &ZoneName,
         scope: &Scope,
     ) -> Result<ZoneReading, SteeringError> {
-        // Read the zone-level document before the per-name documents. Every change of a name rewrites it, so a guard on
-        // its revision detects any change to what is read afterwards.
+        // Read the zone's document before the documents of its domain names. Every change to a name also rewrites the
+        // zone's document. So checking its revision at the commit detects any change to the documents read afterwards.
         let head: Option<Stored<ZoneRecords>> =
             self.store.load(&keys::zone(zone), Linearizable).await?;
         let (provider, serves) = self.store.served_by(zone, Stale).await?;
@@ -172,7 +172,8 @@ impl Records {
         })
     }
 
-    /// Validates edits against the documents in `read`, and commits them together with their history entry.
+    /// Makes one attempt to edit a zone's record sets. Validates the edits against the stored documents in `read`, and
+    /// commits them together with their history entry.
     pub(super) async fn attempt(
         &self,
         read: &ZoneReading,
@@ -215,8 +216,8 @@ impl Records {
         Ok(Edited { changes, revision, provider: read.provider.clone() })
     }
 
-    /// Checks that all members can read the record sets that are written at a name, and that the sets do not conflict
-    /// with the services at that name.
+    /// Checks the record sets that an edit writes at one DNS name. All members must be able to read them, and they must
+    /// not conflict with the services at that name.
     async fn check_change(
         &self,
         read: &ZoneReading,
@@ -265,8 +266,8 @@ impl Records {
 }
 
 impl ZoneReading {
-    /// Builds size-limited store transactions for the changed domain names, in order. `beside` holds the caller's
-    /// additional writes for each name; names that appear only there come last.
+    /// Builds store transactions of limited size that write the changed domain names, in order. `beside` holds the
+    /// caller's additional writes for each name. Names that appear only in `beside` come last.
     fn transactions(&self, names: &[NameChange], beside: &BTreeMap<DomainName, Txn>) -> Vec<Txn> {
         let changed: BTreeSet<&DomainName> = names.iter().map(|it| &it.write.name).collect();
         let unchanged = beside.keys().filter(|name| !changed.contains(name));

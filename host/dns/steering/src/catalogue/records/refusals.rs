@@ -61,8 +61,8 @@ async fn check_unmanaged(
         return Ok(());
     };
     let scope = Scope::Names([key.name.clone()].into());
-    // The reconciler may create or delete a set during the provider read, so a set counts as owned if it is owned
-    // before or after the read.
+    // Read the record sets that Portolan owns both before and after reading the provider. The reconciler may create or
+    // delete a set in between, so a set counts as owned if either read has it.
     let before = records.store.at_names::<OwnedSets>(copy, &scope, Stale).await?;
     let Ok(observed) = provider.observe(zone, &scope).await else {
         return Ok(());
@@ -94,8 +94,8 @@ async fn check_unmanaged(
     Ok(())
 }
 
-/// Finds what all of the zone's providers would refuse. Returns the unsupported record types, and the record sets at
-/// the `changed` names that are refused for other reasons. If `calls_remote` is false, a remote provider is not asked;
+/// Finds the records that every DNS provider of the zone would refuse. Returns the unsupported record types, and any
+/// other refused record sets at the `changed` names. If `calls_remote` is false, a remote provider is not asked, and
 /// only its declared capabilities are checked.
 pub(in crate::catalogue) async fn refused_by_all(
     connections: &Connections,

@@ -54,7 +54,8 @@ impl Records {
         self.with_note(&zone, &key, found).await
     }
 
-    /// Creates or replaces one set. `tag` is the `ETag` that it must have ([`Revision::ZERO`]: it must not exist).
+    /// Creates or replaces one record set. With `tag`, the stored set must have that `ETag`. [`Revision::ZERO`] means
+    /// that the set must not exist yet.
     pub async fn put_set(
         &self,
         address: &SetAddress,

@@ -9,9 +9,9 @@ use portolan_types::message;
 use super::Services;
 
 impl Services {
-    /// Returns a field of the service, if any, whose effects reach outside its DNS zone, so that only a role with
-    /// access to all zones may set it. `before` is the stored service. The caller must have read it linearizably,
-    /// because that read also updates this member's copy of the store, from which the sites are read here.
+    /// Finds a field of the service that has effects outside the service's DNS zone. Only a role with access to all
+    /// zones may set such a field. `before` is the stored service, and the caller must have read it linearizably. That
+    /// read brings this member's copy of the store up to date, and this function reads the sites from that copy.
     pub async fn beyond_its_zone(
         &self,
         service: &Service,

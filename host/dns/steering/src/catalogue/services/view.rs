@@ -60,11 +60,12 @@ pub struct OwnerView {
     /// The addresses of these sites that are left out of the record, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The sites that are configured to serve this ISP line for the service, or the service's primary site if the
-    /// service has one. Any other serving site is a substitute.
+    /// The sites that the configuration assigns to this ISP line. If the service has a primary site, this holds that
+    /// site instead. Any other site that serves the line is a substitute.
     #[serde(default)]
     pub listed_by: Vec<SiteCode>,
-    /// The sites that have recovered, and get the ISP line back at the next fail-back; the best first.
+    /// The sites that have recovered from an outage, best first. They get this ISP line back at the next manual or
+    /// scheduled fail-back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
     /// The weights that the service's policy has given the sites.

@@ -19,7 +19,7 @@ const WANTED: &str = "wanted/example.com/www.example.com";
 const OURS: &str = "ours/example.com#1/www.example.com";
 const SERVICE: &str = "service/shop";
 
-/// A fake store, with the deltas of each transaction that was applied to it.
+/// A fake store for tests. It also keeps the record set and service changes of each transaction that was applied to it.
 #[derive(Default)]
 struct Past {
     stored: BTreeMap<String, Bytes>,

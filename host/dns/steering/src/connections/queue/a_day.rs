@@ -64,7 +64,8 @@ impl Leader {
         if changes == 0 {
             return read;
         }
-        // Wait for the rate limit once more, to simulate the `normalize` call that precedes the writes.
+        // Wait for the provider's rate limit once more. This simulates the extra `normalize` request that the real code
+        // sends before it writes records.
         self.queue.turn_for(priority).await.unwrap();
         let (mut left, mut sent) = (changes, read);
         while left > 0 {

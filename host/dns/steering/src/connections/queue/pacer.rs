@@ -13,8 +13,8 @@ use tokio::time::sleep;
 /// How often a waiting call checks the quota again. Room can appear early, when reserved requests are not sent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most API requests that one write reserves in the vendor's quota. If a provider's batch size is larger than this,
-/// it is assumed to have a bulk API that needs only one request per batch.
+/// The most API requests that one DNS write reserves in the vendor's quota. A provider with a larger batch size is
+/// assumed to have a bulk API. Such an API needs only one request per batch.
 const MOST_EXPECTED: u32 = 100;
 
 /// Keeps the routine calls to one provider within their share of the vendor's quota.
@@ -30,22 +30,23 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// How many record changes go into one write to the DNS provider, up to its preferred batch size `suits`. A write
-    /// sends its requests without pauses, so a write that is not for a failover must fit into the share of the vendor's
-    /// request quota that routine calls may use. Each change is assumed to take two requests.
+    /// How many record changes to send in one write to the DNS provider. The maximum is `suits`, the provider's
+    /// preferred batch size. A write sends all its requests at once, assumed to be two per change. Except in a
+    /// failover, they must fit into the part of the provider's request quota for routine calls.
     pub fn batch(&self, priority: Priority, suits: u32) -> u32 {
         let burst = self.quotas.routine_burst();
         let burst = burst.filter(|_| priority < Priority::Failover && suits <= MOST_EXPECTED);
         burst.map_or(suits, |burst| suits.min(burst / 2)).max(1)
     }
 
-    /// Waits until a call of about this many requests may begin. Returns the quota account to charge them to.
+    /// Waits until the DNS provider's quota allows a call that sends about `requests` requests. Returns the quota
+    /// account to charge them to.
     pub async fn admit(&self, priority: Priority, requests: u32) -> Arc<QuotaAccount> {
         self.admit_after(priority, requests, async {}).await
     }
 
-    /// Waits until the vendor's quota allows a call of about `requests` requests. When the call is next in its queue,
-    /// it also awaits the future `consent`, such as the leader's permission.
+    /// Waits until the DNS provider's quota allows a call of about `requests` requests. Once the call is first in its
+    /// queue, this also waits for `consent`, such as the leader's permission.
     pub async fn admit_after(
         &self,
         priority: Priority,

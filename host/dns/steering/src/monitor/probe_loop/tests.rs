@@ -51,7 +51,8 @@ impl Outside {
         self.zero.elapsed().as_millis() as u64
     }
 
-    /// Runs the probes for half a minute, and returns each change of the vote on the first target with its time.
+    /// Runs the health probes for half a minute. Returns each change in this member's verdict on the first target, with
+    /// its time.
     async fn votes(&self) -> Vec<(u64, LineVote)> {
         let (snapshot, vantage) = (snapshot(), Vantage::default());
         vantage.follow(&snapshot, 3);

@@ -32,7 +32,7 @@ pub(super) struct SurveyedPart {
 /// What is left to do after the changes of a part of a zone were sent.
 #[derive(Default)]
 pub(super) struct FollowUp {
-    /// The names that have changed since they were read. They are read again at once.
+    /// The domain names whose records have changed since the reconciler read them. They are read again at once.
     pub(super) again: Option<Scope>,
     /// Some changes may become visible only later. Read the zone again after this time.
     pub(super) verify_in: Option<Duration>,
@@ -47,7 +47,8 @@ pub(super) struct ChangedPart {
     index: OwnershipIndex,
     asked: Vec<RecordKey>,
     sent: SentChanges,
-    /// The domain names that were skipped, because a stored document that their planned changes depend on has changed.
+    /// The domain names whose changes were skipped. The changes were planned from a stored document that has been
+    /// modified since.
     moved: BTreeSet<DomainName>,
     waiting: Vec<(RecordKey, Message)>,
     unmanaged: Vec<RecordTrouble>,
@@ -91,7 +92,7 @@ impl Round<'_> {
         }
     }
 
-    /// Makes the changes that are due in a part of the zone.
+    /// Writes the pending record changes for one part of the zone to the DNS provider.
     pub(super) async fn change(
         &self,
         part: SurveyedPart,

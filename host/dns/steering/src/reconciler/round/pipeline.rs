@@ -1,8 +1,8 @@
 //! The order in which a reconcile round processes the parts of a zone.
 //!
-//! The next parts of a zone are read while one part is changed. Clients wait for a failover's changes but not for their
-//! results to be stored, so a failover changes many parts before it stores any results. The intent to make each change
-//! is still stored before it is sent.
+//! While one part of a zone is changed at the DNS provider, the next parts are read. In a failover, clients wait for
+//! the provider's records to change, not for Portolan to store the results. So a failover changes many parts before it
+//! stores any results. The intent to make each change is still stored before the change is sent.
 
 use std::collections::VecDeque;
 use std::vec::IntoIter;
@@ -24,8 +24,8 @@ const CHANGED_AHEAD: usize = 32;
 
 type Changed = (Scope, Result<Box<ChangedPart>, SteeringError>);
 
-/// Reconciles a zone in batches of domain names. Holds the batches that are unread, those being read, and those whose
-/// changes have been sent.
+/// Brings a zone's records at the DNS provider to the desired state, in batches of domain names. Holds three queues of
+/// batches: not yet read, being read, and changes sent.
 pub(super) struct Pipeline<'a> {
     round: &'a Round<'a>,
     unread: IntoIter<Scope>,

@@ -24,8 +24,9 @@ pub(super) struct SentChanges {
 
 impl Round<'_> {
     /// Saves the records' provider-specific attributes and effective TTLs in the Raft store. Call it before deleting
-    /// any record. Returns the names whose TTLs were not saved because the reconciliation of another provider wrote
-    /// them concurrently. Their changes go ahead, but they must be reconciled again.
+    /// any record. The reconciliation of another DNS provider may write the same TTLs concurrently. Returns the domain
+    /// names whose TTLs were not saved for that reason. Their changes still go ahead, but the names must be reconciled
+    /// again.
     pub(super) async fn write_learnt(
         &self,
         survey: &Survey,
@@ -51,8 +52,9 @@ impl Round<'_> {
         Ok(again)
     }
 
-    /// Records in the store that the changes in `due` are about to be sent, and updates which record sets Portolan
-    /// owns. Returns the names whose documents have changed since they were planned; their changes must not be sent.
+    /// Records in the store that the DNS changes in `due` are about to be sent. Also updates which record sets Portolan
+    /// owns. Returns the domain names whose stored documents have changed since planning. The changes for those names
+    /// must not be sent.
     pub(super) async fn write_intent(
         &self,
         survey: &Survey,

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Action, Attributes, Omission, Outcome, ProviderError, RecordKey};
 
-/// Removes from `results` the rejected changes that are worth retrying without comments or tags, and returns them ready
-/// to send. If such a change replaces another record set whose deletion was rejected too, the deletion is retried with
-/// it.
+/// Removes from `results` the rejected DNS changes that may succeed without their comments or tags, and returns them
+/// ready to resend. Such a change may replace another record set. If that set's deletion was rejected too, it is also
+/// retried.
 pub(super) fn take(
     results: &mut Vec<(Action, Result<Outcome, ProviderError>)>,
     omission: Omission,

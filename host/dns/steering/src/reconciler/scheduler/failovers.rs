@@ -37,9 +37,9 @@ impl FailoverDetector {
         recent.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the priority for updating DNS after a service's ISP lines were assigned to other sites. The update
-    /// counts as a failover if an already assigned line moves while, in the snapshot `now`, a health check fails or a
-    /// site is out of service. New services, new lines and moves among healthy sites are routine changes.
+    /// Returns the priority for updating DNS after a service's ISP lines were assigned to other sites. The update is a
+    /// failover if two things hold. An already assigned line moves, and the snapshot `now` shows a failing health check
+    /// or a site out of service. New services, new lines and moves among healthy sites are routine changes.
     pub(super) fn owners_changed(
         &mut self,
         service: &str,
@@ -61,8 +61,8 @@ impl FailoverDetector {
         // If a service follows a database cluster, treat its move as a failover even when all sites are healthy. Its
         // masters may have failed over, which the site health checks do not show.
         let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
-        // The snapshot `before` may have been loaded after this event, and then does not show which sites served the
-        // lines before the event. In that case, assume that a line has moved.
+        // The snapshot `before` may have been loaded after this event. It then cannot show which sites served the ISP
+        // lines earlier, so assume that a line has moved.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,
@@ -81,7 +81,8 @@ impl FailoverDetector {
         })
     }
 
-    /// Whether the event only gives a site's host name other addresses, which happens all day with CDNs.
+    /// Whether this store event only says that a site's host name now resolves to other addresses. With a CDN, that
+    /// happens all day.
     pub(super) fn is_new_answer(&self, event: &Event) -> bool {
         let code = event.key.strip_prefix(keys::DETECTED_ADDRESSES);
         let before = code.and_then(|code| self.snapshot.detected.get(code));

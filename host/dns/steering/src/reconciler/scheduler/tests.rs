@@ -115,8 +115,8 @@ impl DnsProvider for Metered {
     }
 }
 
-/// A test setup with forty zones. Only the last one in reading order has a service at two sites, so its failover
-/// competes with the reads of all others.
+/// A test setup with forty DNS zones. Only the zone that is read last has a service at two sites. So that service's
+/// failover competes with the reads of all other zones.
 struct Stage {
     rig: Rig,
     vendor: Metered,

@@ -1,8 +1,8 @@
 //! A simulation of random failures that differ from line to line, for services with random settings. Pure.
 //!
-//! After each event, every line must be served by sites that its clients can reach, or else no site can serve it and a
-//! reported problem names the line. A line must not leave a working site while fail-back is not allowed. Once
-//! everything is repaired, each line must be where it would be without any failure.
+//! After each event, every ISP line must be served by sites that its clients can reach. If no site can serve a line, a
+//! reported problem must name it. A line must not leave a working site while fail-back is not allowed. Once everything
+//! is repaired, each line must be where it would be without any failure.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ struct Network {
     /// The health of each site as seen from each line. A pair that is missing counts as up.
     health: BTreeMap<(LineCode, SiteCode), Health>,
     latencies_ms: BTreeMap<(LineCode, SiteCode), u32>,
-    /// A deliberate bug for tests: the sites' health as seen from the ISP line `default` is used for every line,
-    /// instead of each line's own view.
+    /// Switches on a deliberate bug for tests. Every ISP line then uses the site health measured from the line
+    /// `default`, instead of its own measurements.
     has_one_verdict: bool,
 }
 
@@ -65,7 +65,7 @@ struct Run {
     lines: Vec<LineCode>,
     sites: Vec<Site>,
     service: Service,
-    /// How many entries at the start of `sites` are regular sites of the service.
+    /// How many entries at the start of `sites` serve the service in normal operation, and not only as a fallback.
     regular: usize,
     network: Network,
     owners: Owners,

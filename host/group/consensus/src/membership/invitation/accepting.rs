@@ -70,14 +70,15 @@ impl Invitations<'_> {
             addresses: voters
                 .filter_map(|id| Some(membership.get_node(&id)?.addr.clone()))
                 .collect(),
-            // Name the authority that currently signs certificates, and not the newest one: during a rotation, members
-            // still present certificates from the signing authority.
+            // The invitation names the certificate authority that currently signs, not the newest one. During a
+            // rotation of authorities, members still present certificates from the signing one.
             authority: authorities.document.signing,
             secret,
         })
     }
 
-    /// The group's certificate authorities. Waits briefly in a new group, whose leader is about to create the first.
+    /// Reads the group's certificate authorities. A new group has none yet, so this waits briefly for its leader to
+    /// create the first one.
     async fn first_authorities(self) -> Result<Stored<Authorities>, TrustError> {
         let (certificates, began) = (self.member.certificates(), Instant::now());
         loop {
@@ -131,8 +132,8 @@ impl Invitations<'_> {
                 at_ms: used.at_ms,
             });
         }
-        // If two daemons use one invitation at the same time, the one that loses the race may still be assigned a
-        // member id, which then stays unused.
+        // Two daemons may use one invitation at the same time. The loser of that race may still be assigned a member
+        // id, which then stays unused.
         let admitted = self.member.membership().admit(Join {
             // If the same daemon repeats its request, give it the id that it got before: an invitation is for one
             // member.

@@ -32,14 +32,15 @@ pub struct Invitation {
 /// The code that a standby (a daemon that waits to be added to a group) shows, and that `/add-learner` takes to add it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StandbyCode {
-    /// The fingerprint of the standby's self-signed certificate.
+    /// The fingerprint of the self-signed certificate of the standby, a daemon that waits to be added to a group.
     pub(super) certificate: Fingerprint,
     pub(super) secret: Secret,
     /// The identity of the standby's data directory.
     pub(super) incarnation: Incarnation,
 }
 
-/// The error for a text that is not a complete invitation or standby code.
+/// The error for an incomplete or invalid code for joining a group: an invitation, or the code shown by a daemon that
+/// waits to be added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("this is no {what}, or not all of it: expected {prefix}… as it was printed")]
 pub struct BadCode {
@@ -47,7 +48,8 @@ pub struct BadCode {
     prefix: &'static str,
 }
 
-/// Implements `Display` and `FromStr` for a code: a prefix, then the content and a checksum in URL-safe Base64.
+/// Implements `Display` and `FromStr` for a code that operators copy, such as an invitation. The text is a prefix,
+/// followed by the content and a checksum in URL-safe Base64.
 macro_rules! text {
     ($type:ty, $what:literal, $prefix:literal) => {
         impl $type {

@@ -18,8 +18,9 @@ use crate::options::Options;
 const RETRY: Duration = Duration::from_secs(1);
 /// While the group does not answer, a warning is logged once in this many attempts.
 const REMIND_EVERY: u32 = 10;
-/// After this many attempts in which a member presents another certificate authority, the invitation is taken to be for
-/// another group. One attempt is not enough: during a rotation, members take a moment to present the new authority.
+/// How many attempts to join may meet a certificate authority other than the invitation's. After that, the invitation
+/// is assumed to be for another group. One attempt is not enough: during a rotation, members take a moment to present
+/// the new authority.
 const UNTRUSTED_ROUNDS: u32 = 5;
 
 /// The state that a joining daemon saves, so that the group recognises it after a crash or a lost answer.

@@ -1,4 +1,4 @@
-//! Standbys: daemons that wait for a group to call them.
+//! Standbys: daemons that are not members yet. Each waits for a group to contact it and invite it to join.
 
 use std::net::IpAddr;
 
@@ -28,13 +28,13 @@ pub struct Welcoming {
     admission: Admission,
 }
 
-/// If this daemon still waits to be added to a group, writes the secret code that an operator needs to add it to a
-/// file, and logs the file's path.
+/// If this daemon is still waiting to be added to a group, writes its secret code to a file and logs the file's path.
+/// An operator needs that code to add the daemon.
 pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     let path = group.dir.tls()?.standby_path();
     if group.cluster().is_some() {
-        // Remove the file with the code for adding this daemon to a group, but only once the member has a certificate
-        // of its group. Removal may fail, because most members never had the file.
+        // This daemon is in a group, so it no longer needs the file with its join code. Remove the file once the group
+        // has issued a certificate. Ignore a failure, because most members never had the file.
         if group.tls.members().is_some() {
             let _ = std::fs::remove_file(path);
         }
@@ -96,10 +96,11 @@ impl Invitations<'_> {
         self.member.membership().add_learner(id, addr).await
     }
 
-    /// Handles a group's call to this standby, and joins that group.
+    /// Joins the Raft group that has sent this invitation. Runs on a standby: a daemon that waits to be added to a
+    /// group.
     ///
     /// # Errors
-    /// [`TrustError::NotStandingBy`] when the group has not got this standby's code, or the daemon belongs to
+    /// [`TrustError::NotStandingBy`] if the invitation lacks this daemon's join code, or if the daemon belongs to
     /// another group.
     pub fn join_by_call(self, call: Welcoming, remote: IpAddr) -> Result<(), TrustError> {
         let group = &self.core.group;

@@ -120,9 +120,9 @@ fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
     [name.to_owned()].into_iter().chain(wildcards).find(|it| stored.contains(it))
 }
 
-/// Resolves a name in a zone that Portolan does not manage. If its CNAME chain reaches a name that Portolan manages
-/// (`stored`), returns that name, because failover may change its addresses. Otherwise returns the addresses and the
-/// names in the chain.
+/// Resolves a name in a zone that Portolan does not manage. `stored` lists the names that Portolan does manage. If the
+/// CNAME chain reaches one of them, this returns that name, because failover may change its addresses. Otherwise it
+/// returns the addresses and the names in the chain.
 async fn resolve(
     steering: &Steering,
     name: &str,

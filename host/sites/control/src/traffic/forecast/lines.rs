@@ -105,12 +105,12 @@ struct Decision<'a> {
     sites: Vec<Site>,
     /// The health verdicts after the site's loss. `None` for a planned move.
     verdicts: Option<&'a LossVerdicts>,
-    /// The sites' simulated health in the first stage of a site's loss: its members have gone silent, but no health
-    /// check has failed yet.
+    /// The simulated health of all sites just after one site is lost. Its Raft members have stopped answering, but no
+    /// health check has failed yet.
     earlier: Option<SnapshotHealth<'a>>,
     health: SnapshotHealth<'a>,
-    /// The sites' simulated health in the last stage of a site's loss, when the old reports of its members have expired
-    /// and only the survivors' reports count.
+    /// The predicted health of the sites in the last stage after one site is lost. By then the lost members' old
+    /// reports have expired, and only those of the remaining members count.
     later: Option<SnapshotHealth<'a>>,
     /// The model of how the remaining members would move DNS lines without a quorum (*survivor mode*). `None` if the
     /// quorum is kept.
@@ -181,8 +181,8 @@ impl Decision<'_> {
     }
 
     /// Predicts which sites serve a service's DNS lines after a site's loss or move. The first result applies right
-    /// after the failure is detected. The second, present only if members are lost too, applies once their old health
-    /// reports have expired.
+    /// after the failure is detected. There is a second only if Raft members are lost with the site. It applies once
+    /// their old health reports have expired.
     fn decide(&self, service: &Service, before: &Owners) -> (Owners, Option<Owners>) {
         if let Some(survivors) = &self.survivors {
             return (survivors.take_over(service, before, &self.health), None);
@@ -212,8 +212,8 @@ impl Decision<'_> {
         by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
 
-    /// Returns why a DNS line would not move as intended: why it would not leave a lost or evacuated site, or would not
-    /// go back to a returning site.
+    /// Returns why a DNS line would not move as intended. It should leave a site that is lost or evacuated, and go back
+    /// to a site that returns.
     fn at_site(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, line, family, before, after } = *transition;
         let (site, view) = (self.site?, self.later.as_ref().unwrap_or(&self.health));
@@ -224,9 +224,8 @@ impl Decision<'_> {
                 before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
-                // The returning site would not get its DNS line back. Report that as an obstacle only if the site is
-                // unhealthy. If the site is healthy, the line stays elsewhere only because the operator has changed the
-                // configuration.
+                // The returning site would not get its ISP line back. That is an obstacle only if the site is
+                // unhealthy. For a healthy site, it just means that the operator has changed the configuration.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }
@@ -245,8 +244,8 @@ impl Decision<'_> {
         })
     }
 
-    /// Checks where a DNS line ends up after a site's loss or move, and returns the problem, if any: the line lands on
-    /// the service's last-resort site, or it is separated from the database masters that it should stay with.
+    /// Returns the problem, if any, with the site that serves an ISP line after a site's loss or move. The line may
+    /// land on the service's last-resort site. Or it may end up apart from the database masters that it should follow.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

@@ -73,8 +73,8 @@ impl<'a> Providers<'a> {
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
-    /// A zone can be hosted at several DNS providers. Returns the hosted copies that this move would change: all of
-    /// them for the default line, and otherwise those that support ISP lines.
+    /// Returns the zone's copies (one per DNS provider) that a move of an ISP line would change. A move of the
+    /// `default` line changes all copies. Any other move changes only those at providers that support ISP lines.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
         copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
@@ -84,9 +84,9 @@ impl<'a> Providers<'a> {
         self.snapshot.services.get(service.as_str())?.document.domain().ok()
     }
 
-    /// Returns the predicted moves of ISP lines between sites, with how long each takes at its slowest DNS provider.
-    /// `left` is the site that the lines move away from. If resolvers may still cache older answers that point to that
-    /// site with a longer TTL, the duration includes that time.
+    /// Predicts which ISP lines move between sites, and how long each move takes at its slowest DNS provider. `left` is
+    /// the site that the lines leave. Resolvers may still cache older answers for that site with a longer TTL. The
+    /// duration includes the wait for those answers to expire.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,
@@ -99,8 +99,8 @@ impl<'a> Providers<'a> {
                 lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
-            // Look up the TTL that clients really get for the first service only. All services that move together here
-            // have the same configured TTL, so a provider's minimum TTL raises it equally for all of them.
+            // A provider's minimum TTL can raise the TTL that clients really get. Look that up for the first service
+            // only. The services that move together here have the same configured TTL, so the result holds for all.
             let service = self.snapshot.services.get(services[0].as_str());
             ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -134,9 +134,9 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
-        // Resolvers may still cache older DNS answers that had a longer TTL than the current records. How long those
-        // answers remain cached is known only per zone. So in each zone, take the moving ISP line with the longest TTL,
-        // and raise its TTL to at least that time.
+        // Resolvers may still cache older DNS answers whose TTL was longer than the current one. Their remaining cache
+        // time is known only for each zone as a whole. So add it to the forecast through one ISP line per zone: the
+        // moving line with the longest TTL. Raise that line's TTL to at least the remaining time.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
@@ -159,7 +159,8 @@ impl<'a> Providers<'a> {
                 || !self.steering.verifier.serving_members(&active.copy).is_empty()
         };
         let local = self.copies.values().find(|all| !all.is_empty() && all.iter().all(is_local));
-        // A member answers either for all local zones or for none, so one zone is enough to check.
+        // Each member's embedded DNS server answers either for all locally hosted zones or for none. So checking one
+        // zone is enough.
         let Some(ActiveCopy { copy, .. }) = local.and_then(|it| it.first()) else {
             return Ok(Vec::new());
         };
@@ -199,8 +200,8 @@ impl<'a> Providers<'a> {
         )])
     }
 
-    /// The risks that providers would not make the changes, judged by their last calls. Also adds to `evidence` the
-    /// tests that would prove that the providers can make them.
+    /// Returns the risks that a DNS provider fails to make the record changes of this `scenario`. They are judged by
+    /// each provider's last calls. Also adds to `evidence` the tests that would prove that the providers work.
     pub(super) async fn risks(
         &self,
         outcome: &Outcome,
@@ -374,8 +375,8 @@ async fn connect(
     Ok((provider, caps))
 }
 
-/// The risk that a provider's quota is too small for the changes. It counts the fewest requests that would do: one read
-/// of each zone, and the writes.
+/// Reports a risk if a DNS provider's API quota is too small for the record changes of a failover. Assumes the fewest
+/// requests possible: one read of each zone, plus the writes.
 fn quota_risk(provider: &ProviderCalls, caps: &Caps, changes: &[CopyChanges<'_>]) -> Option<Risk> {
     let is_batched = caps.features.atomic_zone || caps.changes_per_call > MOST_SINGLE_CHANGES;
     let per_request = if is_batched { caps.changes_per_call.max(1) as usize } else { 1 };

@@ -14,8 +14,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// Checks for static DNS records that point to the site and would break with it, because failover does not change them.
-/// Adds a failed check to `evidence` for each, or one passed check if there are none.
+/// Looks for static DNS records that point to the site. Failover does not change them, so they would break if the site
+/// failed. Adds a failed check to `evidence` for each, or one passed check if there are none.
 pub(super) async fn add(
     steering: &Steering,
     site: &Site,

@@ -9,8 +9,8 @@ use portolan_steering::SurvivorPlan;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::MemberId;
 
-/// How many heartbeat intervals a site needs to take over DNS lines without a quorum: it waits one interval for the
-/// quorum, watches for three, and needs up to one more to read back the DNS record that announces its takeover.
+/// How many heartbeat intervals a site needs to take over DNS lines without a quorum. It waits one interval for the
+/// quorum, and then watches for three. It needs up to one more to read back the DNS record that announces its takeover.
 const INTERVALS: u64 = 5;
 
 pub(super) struct Survivors<'a> {

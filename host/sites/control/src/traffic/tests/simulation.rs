@@ -1,7 +1,8 @@
-//! The forecast of a site's loss equals what happens when its probes fail.
+//! Tests that the predicted DNS records after a site's loss match a simulation in which the site's probes fail.
 //!
-//! The forecast changes the members' reports and decides in one step. In this simulation, each member counts probes
-//! that time out one by one, and the leader decides on every state in between. The final records are the oracle.
+//! The prediction changes all members' health reports at once, and decides in one step. In the simulation, each member
+//! counts probes that time out one by one, and the leader decides on every state in between. The simulation's final
+//! records are the expected result.
 //!
 //! `PORTOLAN_SEEDS=10000` runs that many configurations, and `PORTOLAN_SEED=7` runs only that seed.
 
@@ -74,7 +75,8 @@ impl Records {
         assert_eq!(before.unwrap_or_default(), from.iter().cloned().collect(), "{key:?}");
     }
 
-    /// Asserts that the forecast's risks name exactly the DNS lines that still point to the dead site.
+    /// Asserts that the forecast of a site's loss was right. Its `risks` must name exactly the ISP lines whose records
+    /// still point to the site `dead`.
     fn assert_foretold(&self, dead: &str, risks: &[Risk]) {
         let left = self.0.iter().filter(|(_, sites)| sites.contains(dead));
         let left = left.map(|([service, line, _], _)| (service.as_str(), line.as_str()));
@@ -196,7 +198,8 @@ impl Run {
         }
     }
 
-    /// Makes the forecast, kills the site, and compares the forecast with what happens.
+    /// Predicts the effects of losing the site, kills the simulated site, and compares the prediction with what
+    /// happens.
     fn check(&self, random: &mut StdRng) -> Outcome {
         let (snapshot, options) = (self.snapshot(), SteeringOptions::default());
         let targets = snapshot.purposes();

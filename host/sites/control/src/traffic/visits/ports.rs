@@ -18,7 +18,7 @@ const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 pub(super) struct Comparison {
     /// Whether the currently serving web server returns a working page, against which a standby server can be compared.
     pub(super) has_reference: bool,
-    /// The protocol, HTTP or HTTPS, that the currently serving web server was found to use on its health check port.
+    /// The protocol (HTTP or HTTPS) found on the health check port of the web server that serves clients now.
     pub(super) scheme: Option<Scheme>,
     /// Whether the health check port seems not to speak HTTP. Such a port is retested only rarely, to avoid sending it
     /// useless HTTP requests.
@@ -95,8 +95,9 @@ async fn at_port(
         Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
         None => visitor.explore(active, host).await?,
     };
-    // Ports without a health check, such as 80 and 443, may belong to another application. Compare such a port only if
-    // the active server's certificate or HTTP status shows that it serves this host name.
+    // A port without a health check, such as 80 or 443, may belong to another application. Compare the active and
+    // standby servers on it only if the active one serves this host name there. Its certificate or HTTP status must
+    // show that.
     let is_served = match &theirs.certificate {
         Some(certificate) => is_checked || certificate.has_name,
         None => {

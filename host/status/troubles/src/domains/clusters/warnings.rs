@@ -7,8 +7,8 @@ use portolan_types::{Message, message};
 /// How many warnings of one kind are shown. The full list is in each cluster's view in the status.
 const SHOWN: usize = 3;
 
-/// Returns the first few warnings of each kind, each prefixed with its cluster's name, and the total count if there are
-/// more.
+/// Returns the first few warnings of each kind, each prefixed with its cluster's name. If a kind has more warnings,
+/// their total count is added.
 pub(super) fn summarise<'a>(
     warnings: impl Iterator<Item = (&'a str, &'a Message)>,
 ) -> Vec<Message> {

@@ -18,8 +18,8 @@ const RETRY: Duration = Duration::from_secs(5);
 /// changed.
 type Asked = (String, DomainName, Revision);
 
-/// When a zone's name servers began to serve a service's changed records, in milliseconds, and whether a query
-/// confirmed that.
+/// The time in milliseconds at which a zone's name servers began to serve a service's changed records. The flag says
+/// whether a DNS query confirmed this.
 type When = (u64, bool);
 
 #[derive(Default)]
@@ -58,8 +58,8 @@ impl Answers {
         }
     }
 
-    /// Returns the services whose new answers have been served since the last call, each with its revision and the
-    /// time.
+    /// Returns the services whose changed DNS answers have gone live since the last call. Each comes with the store
+    /// revision of the change, and the time at which it went live.
     pub(super) fn take(&mut self) -> Vec<(String, Revision, When)> {
         let mut answered = Vec::new();
         while let Some(ended) = self.tasks.try_join_next() {

@@ -10,8 +10,8 @@ use super::judge::{Cause, Served};
 use super::{is_kept, subject, ttl_ms};
 use crate::recorder::shards::Stall;
 
-/// How long outage accounting remembers a DNS answer after it has expired from caches, in milliseconds. Failures are
-/// detected with a delay, so the answer may yet turn out to have pointed to a dead server.
+/// How long the outage statistics remember a DNS answer after it has expired from resolver caches, in milliseconds.
+/// Failures are detected with a delay. So it may still turn out that the answer pointed to a dead server.
 const VERDICT_MS: u64 = 30_000;
 /// The uncertainty of a failure's start time, in milliseconds. The recorded start is the last good probe, and the real
 /// start may be this much later.
@@ -34,8 +34,8 @@ pub(super) enum Servers {
 pub(super) enum Phase {
     /// The current answer, which Portolan wants clients to get.
     Present,
-    /// Portolan decided on a newer DNS answer at this store revision and time, but the name servers may still serve
-    /// this old one.
+    /// Portolan has replaced this DNS answer with a newer one, but name servers may still serve the old one. Holds the
+    /// store revision and the time of that decision.
     Replaced(Revision, u64),
     /// The name servers have stopped serving this old DNS answer, but resolvers may cache it until this time.
     Expiring(u64),
@@ -44,7 +44,7 @@ pub(super) enum Phase {
 pub(super) struct Answer {
     pub(super) servers: Servers,
     pub(super) phase: Phase,
-    /// Since when clients can get the answer, as far as that is known.
+    /// The time from which clients can get this DNS answer, as far as it is known, in milliseconds.
     pub(super) from_ms: u64,
     /// Why the answer points to a dead server. `None` while it does not.
     pub(super) cause: Option<Cause>,
@@ -67,8 +67,8 @@ pub(super) struct Exposure {
     pub(super) is_healthy: bool,
     /// When the last outage ended because the servers in a DNS answer recovered, in milliseconds since 1970.
     pub(super) recovered_ms: u64,
-    /// Whether a server in one of the service's DNS answers has failed or recovered, so that the end of the service's
-    /// outage must be worked out again.
+    /// Whether a server in one of the service's DNS answers has failed or recovered. If so, the end time of the
+    /// service's outage must be computed again.
     pub(super) is_changed: bool,
 }
 
@@ -91,8 +91,9 @@ impl Exposure {
         self.former.iter().any(|it| matches!(it.phase, Phase::Replaced(..)))
     }
 
-    /// Notes that the service's DNS records should now point to `servers`, and keeps track of the old answer while
-    /// clients may still get it. In a watch-only zone no records change, so clients keep getting the old answer.
+    /// Notes that the service's DNS records should now point to `servers`. The old answer is remembered for as long as
+    /// clients may still get it. If Portolan only watches the zone, no records change, so clients keep getting the old
+    /// answer.
     pub(super) fn lead_to(
         &mut self,
         servers: Servers,
@@ -110,9 +111,9 @@ impl Exposure {
         } else {
             let former =
                 std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
-            // The list `former` has the superseded DNS answers that resolvers may still cache. Drop a healthy answer
-            // from it if the answer that was just superseded contains all of that answer's addresses. This keeps the
-            // list short for a flapping service.
+            // `self.former` lists the replaced DNS answers that resolvers may still cache. The answer that was just
+            // replaced may include all addresses of an older, healthy one. Drop such older answers, to keep the list
+            // short for a flapping service.
             let is_covered = |it: &mut Answer| {
                 it.cause.is_none()
                     && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))
@@ -132,8 +133,8 @@ impl Exposure {
         self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
     }
 
-    /// Counts a master's write interruptions as outages of the DNS service that points to that master. Returns when the
-    /// last interruption ended.
+    /// Records the periods in which a database master accepted no writes as outages of the service whose DNS records
+    /// point to it. Returns when the last period ended.
     pub(super) fn share_stalls(
         &mut self,
         ledger: &mut Ledger,

@@ -11,9 +11,9 @@ use super::{is_kept, servers_of, subject, ttl_ms};
 use crate::recorder::inheritance::FormerOwners;
 use crate::recorder::shards::Stall;
 
-/// After a change of leader, reconstructs which DNS answers a service's clients may have cached. `recorded` is the DNS
-/// steering state as of the previous leader's last timeline write. Old answers that name servers may still serve are
-/// put in the phase that the argument `replaced` gives.
+/// Reconstructs which DNS answers a service's clients may have cached, after a change of Raft leader. `recorded` is the
+/// DNS steering state at the previous leader's last write to the timeline. Name servers may still serve some old
+/// answers. These answers get the phase `replaced`.
 pub(super) fn exposure<'a>(
     ledger: &Ledger,
     judge: &mut Judge<'a>,

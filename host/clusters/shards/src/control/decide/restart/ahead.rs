@@ -8,8 +8,8 @@ use crate::control::health::DataReading;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// By how many log entries a replica may be ahead of a master that has lost no client write. A server may log an entry
-/// of its own at each start.
+/// A replica may be this many log entries ahead of its restarted master without showing that client writes were lost. A
+/// server may log an entry of its own at each start.
 const OWN_ENTRIES: u64 = 8;
 
 /// A replica with writes that its restarted master lacks.
@@ -21,8 +21,8 @@ pub(super) struct ReplicaAhead<'a> {
     pub(super) shared: u64,
 }
 
-/// Whether the writes that this replica has and its master lacks came from that same master, not from an earlier one.
-/// That is so if their replication logs agree beyond the point of the last failover.
+/// This replica has writes that its master lacks. Returns whether it got them from that same master, and not from an
+/// earlier one. It did if both replication logs still agree after the point of the last failover.
 pub(super) fn has_its_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -31,8 +31,8 @@ pub(super) fn has_its_writes(
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
     let compared = inputs.evidence(shard).comparison(node);
-    // If the master was empty at its last probe before the restart, count a divergence from the replica at any point in
-    // the logs. The master's own probes cannot show a loss then, so the replica's log is the only evidence.
+    // If the master was empty at its last probe before the restart, its own probes cannot show a loss. The replica's
+    // log is then the only evidence. So count any difference between the two logs, wherever it begins.
     let known = shard.shard.master().and_then(|it| inputs.health.reading(&it.id));
     let was_empty = known.is_some_and(|it| it.sequence <= 1) && !node.needs_resync;
     matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at || was_empty)
@@ -51,8 +51,8 @@ pub(super) fn lost_since(
     }
 }
 
-/// How far a Kvrocks master's sequence number has fallen below the one stored at its promotion. This detects lost
-/// writes even after a change of Raft leader, when no more recent sequence number may be known.
+/// Counts a Kvrocks master's lost writes: how far its sequence number has fallen below the one stored at its promotion.
+/// This works even for a new Raft leader, which may know no more recent sequence number.
 pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
     let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
     (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
@@ -97,8 +97,8 @@ pub(super) fn replica_ahead<'a>(
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
         None => {
-            // A replica that is ahead of this master proves that the master lost writes only if the replica has synced
-            // since the last failover. Otherwise its extra writes may come from the previous master.
+            // This replica is ahead of the master. That proves a loss of writes only if the replica has synced since
+            // the last failover. Otherwise its extra writes may come from the previous master.
             let is_current = node.synced_at >= shard.shard.forks.newest()
                 || shard.shard.replaced.is_none()
                 || shard.shard.has_handed_over(node)

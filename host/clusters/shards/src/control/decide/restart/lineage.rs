@@ -4,9 +4,9 @@
 //! writes as the replicas. Its size therefore proves which writes it has, as long as the new process has appended
 //! nothing.
 //!
-//! The burden of proof depends on whether the restarted master has accepted a write. If it has not, a failover costs
-//! nothing, so the master is replaced unless it provably has its data. If it has, a failover loses the new writes, so
-//! the master is replaced only if a replica proves a loss.
+//! Whether the restarted master is replaced depends on whether it has accepted a write since the restart. If not, a
+//! failover costs nothing, so it is replaced unless its data is proven complete. Otherwise a failover loses the new
+//! writes, so it is replaced only if a replica proves that data was lost.
 
 use portolan_engine::{
     DataUnit, KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart,
@@ -14,8 +14,8 @@ use portolan_engine::{
 
 use crate::control::health::DataReading;
 
-/// A lower bound of the missing data, with its unit. A count of 0 means that data may be missing but the amount is
-/// unknown.
+/// The least amount of data that a restarted master is missing, with its unit. A count of 0 means that data may be
+/// missing, but the amount is unknown.
 pub(super) type Amount = (u64, DataUnit);
 
 const IN_DOUBT: Amount = (0, DataUnit::Writes);
@@ -46,8 +46,8 @@ impl Restarted<'_> {
         let was = known.lineage.as_ref()?;
         let keys = (self.fewer_keys(was), DataUnit::Keys);
         let lost = match self.retained(&was.id) {
-            // Fewer keys alone can be expiry or deletion, and a shorter append-only file alone can be a rewrite. Both
-            // together are a loss.
+            // The restarted master has lost data if it has both fewer keys and a shorter append-only file. Fewer keys
+            // alone can come from expiry or deletion. A shorter file alone can come from a rewrite.
             None if self.cut_off(was).is_some() => {
                 (was.keys.saturating_sub(is.keys), DataUnit::Keys)
             }
@@ -72,8 +72,8 @@ impl Restarted<'_> {
         (lost.0 > 0).then_some(if is_inflated { IN_DOUBT } else { lost })
     }
 
-    /// How much data a replica has that the master lacks or cannot prove to have. `compared` is the result of looking
-    /// up the replica's keys on a master that has accepted writes since its restart.
+    /// How much of a replica's data the restarted master lacks, or may lack. If the master has accepted writes since
+    /// its restart, the replica's keys are looked up on it. `compared` is the result of that lookup.
     pub(crate) fn lacks(
         self,
         replica: &Probe,
@@ -85,8 +85,8 @@ impl Restarted<'_> {
             return None;
         }
         let Some((known, was)) = self.known.and_then(|it| Some((it, it.lineage.as_ref()?))) else {
-            // Detect whether the master has restarted from a snapshot that is older than the last failover. The keys
-            // that only the replica has then count as lost.
+            // Check whether the master restarted from a snapshot that is older than the last failover. If so, keys that
+            // exist only on the replica count as lost.
             let forks = self.now.parent.as_ref().zip(theirs.parent.as_ref());
             let went_back =
                 forks.is_some_and(|(ours, theirs)| ours.0 == theirs.0 && ours.1 < theirs.1);
@@ -97,16 +97,16 @@ impl Restarted<'_> {
             None if has_all && compared.is_some() && self.lost().is_none() => {
                 self.proven_loss(known, replica, compared?)
             }
-            // After a slot migration, a master with fewer keys than its replica need not have lost any. It may have
-            // deleted the migrated keys before the replica received those deletions.
+            // The master may have fewer keys than its replica without any data loss. After a slot migration, it deletes
+            // the migrated keys, and the replica may not have received those deletions yet.
             None if self.has_migrated && self.now.log_growth(was) > Some(0) => {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, DataUnit::Bytes)))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
-            // This replica is outdated, so its surplus keys may have been deleted on purpose. Count them as lost only
-            // on strong evidence: the master has under half the keys that it had before its restart.
+            // This replica is outdated, so keys that the master lacks may have been deleted on purpose. Count them as
+            // lost only if the master has under half the keys that it had before its restart.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
             Some(retained) if sequence > retained => {
@@ -126,8 +126,9 @@ impl Restarted<'_> {
         self.since_start.unwrap_or_default()
     }
 
-    /// Counts the keys that the restarted master has certainly lost. Those are the keys of `replica` that are missing
-    /// or different on the master, minus those that writes since the restart can explain.
+    /// Counts the keys that the restarted master has certainly lost. It counts the keys of `replica` that are missing
+    /// or different on the master. Then it subtracts as many as the master's writes since the restart could have
+    /// changed.
     fn proven_loss(
         self,
         known: &DataReading,
@@ -161,8 +162,9 @@ impl Restarted<'_> {
         self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
-    /// Whether the restarted master's append-only file holds everything that the master sent to `replica`. That is so
-    /// if, since the last probe before the restart, the file has grown by as much as the replica's replication offset.
+    /// Whether the restarted master's append-only file holds everything that the master sent to `replica`. The file
+    /// must have grown by as much as the replica's replication offset has. Both are measured from the last probe before
+    /// the restart.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
@@ -171,8 +173,8 @@ impl Restarted<'_> {
         // Treat the master as idle if the replica's replication offset grew only by the master's pings. Allow for many
         // pings, because a new leader compares with an offset that was stored long ago.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
-        // The append-only file must have grown as much as the replica's offset, or less by the size of exactly one
-        // ping, which is not logged. Any other shortfall may be a truncated command.
+        // The append-only file must have grown as much as the replica's offset. It may fall short by exactly one ping,
+        // because pings are not logged. Any other shortfall may mean that a command was cut off.
         let is_covered = since_start.dropped_keys == 0
             && [0, PING_BYTES].contains(&streamed.saturating_sub(grown));
         since_start.writes == 0 && (was_idle || is_covered)

@@ -94,13 +94,14 @@ pub(super) fn replace(
         // master is demoted.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
-            // Mark each replica as needing a full resync unless its replication was stopped before it could copy any
-            // writes that the old master accepted after its restart.
+            // The old master has restarted, and a replica may have copied writes that it accepted since then. Mark each
+            // replica for a full resync, unless its replication was stopped in time to rule that out.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
-                // If the new master never finished syncing, schedule a log comparison for the other replicas. The same
-                // sequence numbers may stand for different writes, made before and after the old master's restart.
+                // If the new master never finished syncing, schedule a comparison of its replication log with those of
+                // the other replicas. Equal sequence numbers are not enough. One number may mean one write before the
+                // old master's restart, and another after it.
                 let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
@@ -118,9 +119,9 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Mark the old master's data as diverged. It is then replaced even though it has accepted new writes, and
-            // the next topology sent to it blocks its writes. Without that block, it could accept more writes, which
-            // the reported count of lost writes would miss.
+            // Mark the old master's data as diverged. This has two effects: the node is replaced even though it has
+            // accepted new writes, and its next topology blocks further writes. Otherwise the reported count of lost
+            // writes would miss those further writes.
             plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             plan.events.extend(taken_since_start(index, master, writes));
@@ -128,8 +129,8 @@ pub(super) fn replace(
     }
 }
 
-/// Handles a restarted master that has lost data but cannot be replaced. The loss is recorded, and the replica
-/// `keeper`, which still has the data, stays disconnected until an operator decides.
+/// Records that a restarted master has lost data and cannot be replaced. The replica `keeper` still has the data. It
+/// stays disconnected from the master until an operator decides what to do.
 pub(super) fn refuse(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -165,8 +166,9 @@ pub(super) fn refuse(
     plan.notices.push((EventKind::FailoverRefused, text));
 }
 
-/// Builds the `writes-lost` event for the writes that a replaced master in cluster mode accepted after its restart.
-/// `None` if there were none. The master discards them when it learns of its successor.
+/// Builds the `writes-lost` event for a master in cluster mode that restarted and was replaced. The event counts the
+/// writes that this master accepted after its restart. The master discards them when it learns of its successor. `None`
+/// if there were none.
 pub(crate) fn taken_since_start(index: usize, master: &Node, writes: u64) -> Option<NewEvent> {
     let cause = message!(
         "cluster-took-after-came-back",
