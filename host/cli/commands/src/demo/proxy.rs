@@ -29,7 +29,7 @@ const MAX_PAGE: usize = 64 << 20;
 pub(crate) struct Proxy {
     pub(crate) servers: Arc<Servers>,
     pub(crate) clients: Arc<Clients>,
-    /// The channel for button presses, each sent as the equivalent typed command. None with `--play`.
+    /// Passes the buttons of the demo's web page on as typed commands. `None` if the demo plays by itself (`--play`).
     pub(crate) commands: Option<Sender<String>>,
 }
 

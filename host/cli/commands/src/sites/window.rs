@@ -22,12 +22,12 @@ pub enum WindowCommand {
     List,
     /// Show a window
     Show {
-        /// The window
+        /// The maintenance window
         name: String,
     },
     /// Create or change a window; what is not given stays the same
     Set {
-        /// The window
+        /// The maintenance window
         name: String,
         #[command(flatten)]
         changes: Box<WindowChanges>,
@@ -37,7 +37,7 @@ pub enum WindowCommand {
     },
     /// Delete a window
     Delete {
-        /// The window
+        /// The maintenance window
         name: String,
     },
 }

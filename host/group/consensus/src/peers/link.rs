@@ -96,7 +96,7 @@ impl Link {
         self
     }
 
-    /// Makes the link accept only the member `id` and, if `incarnation` is known, only that data directory.
+    /// Makes the link accept only the member `id`. `incarnation`, if given, is the id that its data directory must have.
     #[must_use]
     pub(crate) fn expecting(mut self, id: MemberId, incarnation: Option<Incarnation>) -> Self {
         self.hello.to = Some(id);

@@ -11,7 +11,7 @@ use portolan_health::{DetectError, FailedMethod, Failure};
 use portolan_lines::SiteAddresses;
 use portolan_types::message;
 
-/// The addresses that were last detected for each site of this member.
+/// The public addresses that this member last detected, by site. A member has one site for each internet connection.
 pub(super) struct AddressClaims(Mutex<SiteAddresses>);
 
 impl AddressClaims {
