@@ -62,8 +62,8 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
 }
 
 /// Tests a master that restarts with all its data just after Portolan has stored the decision to replace it. The test
-/// delays the replica's takeover by stalling that master or killing the leader. Meanwhile, the restarted master accepts
-/// writes.
+/// delays the replica's takeover by stalling that master or killing the leader. Without a leader, the restarted master
+/// has time to accept writes.
 async fn return_whole(stage: &Arc<RedisStage>, mut random: StdRng) {
     stage.create(&mut random).await;
     let clients = clients::start(stage, &mut random);
