@@ -18,4 +18,9 @@ pub struct ErrorDetail {
     pub message: String,
     /// The position of the error in the request.
     pub at: Option<String>,
+    /// The stable id of the message. Servers before release 0.3.0 send none.
+    pub message_id: Option<String>,
+    /// The message's arguments, by name.
+    #[serde(default)]
+    pub message_args: serde_json::Map<String, serde_json::Value>,
 }

@@ -7,6 +7,7 @@ use portolan_dns::{
     AttributeSchemas, DomainName, InvalidValue, LineCode, RecordKey, RecordType, ZoneName, at_name,
 };
 use portolan_steering_store::records::RecordSpec;
+use portolan_types::messages::Meaning;
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -60,8 +61,9 @@ pub enum CheckAnswer<E> {
         /// The provider-specific record attributes, such as `proxied`, that the zone's DNS providers support.
         attributes: AttributeSchemas,
     },
-    /// The server refused the request with this message, which may name a set as `records[3]`.
-    Refused(String, E),
+    /// The server refused the request with this message, which may name a set as `records[3]`. The second field
+    /// has the message's id and arguments, if the server sends them.
+    Refused(String, Option<Meaning>, E),
     /// The server did not answer.
     Failed(E),
     /// The server runs a release that has no dry run.
@@ -182,8 +184,8 @@ impl FileImport {
                     }
                     refusals
                 }
-                CheckAnswer::Refused(message, error) => {
-                    let refusals = self.named_in(&message, &merged);
+                CheckAnswer::Refused(message, meaning, error) => {
+                    let refusals = self.named_in(&message, meaning.as_ref(), &merged);
                     if refusals.is_empty() || checks >= MAX_CHECKS {
                         return Err(error);
                     }
@@ -222,13 +224,23 @@ impl FileImport {
 
     /// The record sets of the imported file that the server's error message is about: the set that it names, or all
     /// sets on the ISP line that it names.
-    fn named_in(&self, message: &str, merged: &Merged) -> Vec<(RecordKey, Message)> {
+    fn named_in(
+        &self,
+        message: &str,
+        meaning: Option<&Meaning>,
+        merged: &Merged,
+    ) -> Vec<(RecordKey, Message)> {
         let (keys, message) = with_keys(message, &merged.sets);
         if let Some(key) = keys.into_iter().rfind(|key| self.is_new(key, merged)) {
             return vec![(key.clone(), Message::verbatim(message))];
         }
-        let unlisted = message.split_once("lists the line ");
-        let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
+        let unlisted = match meaning {
+            Some(it) => it.datum("unknown").filter(|_| it.id == "dns-no-provider-here-lists-line"),
+            // Servers before release 0.3.0 name the line only in these words.
+            None => {
+                message.split_once("lists the line ").and_then(|it| it.1.split([' ', ';']).next())
+            }
+        };
         // The server has reported an unknown ISP line. Blame the file's records on that line. But if the line came from
         // the import's `line` option, the option is wrong and the records are not.
         let is_on_it =

@@ -144,7 +144,10 @@ async fn check(
             refused: Vec::from_iter(view.refused.into_iter().map(|it| (it.key, it.reason))),
         },
         Err(error) => match &error.at {
-            Some(at) => CheckAnswer::Refused(format!("{at}: {}", error.message), error),
+            Some(at) => {
+                let meaning = error.message.meaning().cloned();
+                CheckAnswer::Refused(format!("{at}: {}", error.message), meaning, error)
+            }
             None => CheckAnswer::Failed(error),
         },
     }

@@ -1,6 +1,8 @@
 //! Why a client cannot be made, or a call fails.
 
+use portolan_types::messages::Meaning;
 use reqwest::StatusCode;
+use serde_json::{from_value, json};
 
 use crate::ErrorReply;
 
@@ -27,6 +29,8 @@ pub enum CallError {
         code: Option<String>,
         /// The server's message, on one line.
         message: String,
+        /// The id and the arguments of the server's message, which stay the same when its wording changes.
+        meaning: Option<Box<Meaning>>,
     },
     /// No response arrived. The request may still have taken effect.
     #[error("cannot reach {server}: {reason}")]
@@ -71,16 +75,21 @@ impl CallError {
     }
 
     pub(crate) fn refused(status: StatusCode, body: &str) -> Self {
-        let (code, message) = match serde_json::from_str(body) {
-            Ok(ErrorReply { error }) => match error.at {
-                Some(at) => (error.code, format!("{} (at {at})", error.message)),
-                None => (error.code, error.message),
-            },
-            Err(_) => (None, format!("the server answered {status}")),
+        let (code, message, meaning) = match serde_json::from_str(body) {
+            Ok(ErrorReply { error }) => {
+                let meaning = json!({"id": error.message_id, "args": error.message_args});
+                let message = match error.at {
+                    Some(at) => format!("{} (at {at})", error.message),
+                    None => error.message,
+                };
+                (error.code, message, from_value(meaning).ok())
+            }
+            Err(_) => (None, format!("the server answered {status}"), None),
         };
         Self::Refused {
             status: status.as_u16(),
             code,
+            meaning,
             // Escape line breaks and tabs as JSON does, so that a server's message cannot pass for further lines of the
             // client's output.
             message: message.replace('\n', "\\n").replace('\t', "\\t"),
@@ -91,6 +100,18 @@ impl CallError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_keeps_the_id_and_the_arguments_of_its_message() {
+        let meaning = |body| match CallError::refused(StatusCode::CONFLICT, body) {
+            CallError::Refused { meaning, .. } => meaning,
+            other => panic!("{other}"),
+        };
+        let body = r#"{"error":{"message":"no","message_id":"a","message_args":{"line":"CT"}}}"#;
+        let found = meaning(body).unwrap();
+        assert_eq!((&*found.id, found.datum("line")), ("a", Some("CT")));
+        assert_eq!(meaning(r#"{"error":{"message":"no"}}"#), None);
+    }
 
     #[test]
     fn an_error_shows_its_message_and_position() {

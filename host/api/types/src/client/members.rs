@@ -174,7 +174,8 @@ fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
     let answer = failed.into_iter().find(|(_, error)| error.status().is_some());
     match answer {
         Some((_, CallError::Refused { status, code, .. })) => {
-            CallError::Refused { status, code, message: format!("no member can answer: {causes}") }
+            let message = format!("no member can answer: {causes}");
+            CallError::Refused { status, code, message, meaning: None }
         }
         _ => CallError::Unreachable {
             server: "any member".to_owned(),
@@ -190,7 +191,7 @@ mod tests {
 
     fn refused(status: u16, code: Option<&str>) -> CallError {
         let (code, message) = (code.map(str::to_owned), "no".to_owned());
-        CallError::Refused { status, code, message }
+        CallError::Refused { status, code, message, meaning: None }
     }
 
     fn broken() -> CallError {

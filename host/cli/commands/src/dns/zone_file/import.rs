@@ -189,7 +189,9 @@ async fn check(
         },
         Ok(None) => CheckAnswer::Unchecked,
         Err(error) => match &error {
-            CallError::Refused { message, .. } => CheckAnswer::Refused(message.clone(), error),
+            CallError::Refused { message, meaning, .. } => {
+                CheckAnswer::Refused(message.clone(), meaning.as_deref().cloned(), error)
+            }
             _ => CheckAnswer::Failed(error),
         },
     }
