@@ -204,18 +204,25 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the server started moments ago with no data. Clients may write to a master before any probe sees it
-    /// empty. So the test is that it has no more keys than writes since its start.
-    async fn has_just_started_empty(self) -> Result<bool, NodeError> {
-        let Self { nodes, cluster, node, probe, .. } = self;
+    /// Whether the server started moments ago, at an address to which clients were being sent. Those clients may have
+    /// written to it before any probe saw it.
+    async fn has_just_started(self) -> Result<bool, NodeError> {
+        let Self { nodes, cluster, node, .. } = self;
         if !nodes.known_processes.was_announced_within(&node.id, CLIENTS_LINGER) {
             return Ok(false);
         }
         let (engine, access) = nodes.reach(cluster, node)?;
         let uptime_s = nodes.in_time(cluster, engine.figures(&access)).await?.uptime_s;
-        if uptime_s.is_none_or(|it| it > JUST_STARTED_S) {
+        Ok(uptime_s.is_some_and(|it| it <= JUST_STARTED_S))
+    }
+
+    /// Whether the server started moments ago with no data: it has no more keys than writes since its start.
+    async fn has_just_started_empty(self) -> Result<bool, NodeError> {
+        let Self { nodes, cluster, node, probe, .. } = self;
+        if !self.has_just_started().await? {
             return Ok(false);
         }
+        let (engine, access) = nodes.reach(cluster, node)?;
         let writes = nodes.in_time(cluster, engine.since_start(&access)).await?.writes;
         Ok(match &probe.lineage {
             Some(lineage) => lineage.parent.is_none() && lineage.keys <= writes,
@@ -250,7 +257,7 @@ impl<'a> Candidate<'a> {
         let verdict = marks.iter().chain(&witnesses).flatten().max().copied();
         if verdict == Some(false)
             && let Some(objector) = witnesses.iter().position(|it| *it == verdict)
-            && self.has_kept_its_keys(others[objector], last).await?
+            && self.has_masters_keys(others[objector], last).await?
         {
             return Ok(Some(true));
         }
@@ -357,10 +364,10 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether an unidentified server is the shard's former master, judging by its keys. It must have nearly all keys
-    /// that the former master was last known to have. Clients may have written a few more after the failover, so its
-    /// count of recent writes must explain any other keys. Only small databases are checked.
-    async fn has_kept_its_keys(
+    /// Whether an unidentified server is the shard's current or former master, judging by its keys. Its writes since
+    /// its start must explain the keys that `witness` lacks. Unless it has just started, it must also have nearly all
+    /// keys that the former master had. Only small databases are checked.
+    async fn has_masters_keys(
         self,
         witness: &Node,
         last: Option<&DataReading>,
@@ -370,7 +377,9 @@ impl<'a> Candidate<'a> {
         else {
             return Ok(false);
         };
-        if shard.replaced.as_ref() != Some(&node.id) || now.keys > COMPARED_WHOLE {
+        let has_just_started = self.has_just_started().await?;
+        let may_have_new_keys = has_just_started || shard.replaced.as_ref() == Some(&node.id);
+        if !may_have_new_keys || now.keys > COMPARED_WHOLE {
             return Ok(false);
         }
         let (engine, candidate) = nodes.reach(cluster, node)?;
@@ -383,9 +392,10 @@ impl<'a> Candidate<'a> {
         let writes = nodes.in_time(cluster, engine.since_start(&candidate)).await?.writes;
         let equal = compared.found.equal;
         let (others, tolerated) = (now.keys.saturating_sub(equal), equal * TOLERANCE_PERCENT / 100);
-        Ok(equal > others.max(EQUAL_BY_CHANCE)
-            && equal + tolerated >= then.keys
-            && others <= writes + tolerated)
+        let has_kept_most = equal > others && equal + tolerated >= then.keys;
+        Ok(equal > EQUAL_BY_CHANCE
+            && others <= writes + tolerated
+            && (has_just_started || has_kept_most))
     }
 }
 

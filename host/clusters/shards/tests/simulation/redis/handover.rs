@@ -1,9 +1,9 @@
-//! Faults at any moment between the choice of a successor and its takeover.
+//! Faults just as a master is replaced: before its successor is chosen, or between that choice and the takeover.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_engine::simulated::{Cut, Damage, Persistence, Release, ServerId};
+use portolan_engine::simulated::{ConfigFile, Cut, Damage, Persistence, Release, ServerId};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{sleep, timeout};
@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP, up_to_ms};
 use super::{Scenario, audit, clients, recovery};
+use crate::stage::awaiting_adoption;
 use crate::{has_failed, seeds, simulate};
 
 async fn stall_successor(stage: &Arc<RedisStage>, mut random: StdRng) {
@@ -89,6 +90,35 @@ async fn return_whole(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
+/// A master without a configuration file restarts with about half of its keys, and gets many new ones before Portolan
+/// reaches it. Portolan must recognise it without an operator.
+async fn return_untagged_with_less(stage: &Arc<RedisStage>, mut random: StdRng) {
+    stage.create(&mut random).await;
+    let clients = clients::start(stage, &mut random);
+    sleep(WARM_UP).await;
+    drop(clients);
+    let (world, master) = (&stage.world, stage.master(0).unwrap());
+    let keys = world.contents(master).len();
+    world.kill(master);
+    world.damage(master, Damage::LogTail(keys / 2));
+    sleep(Duration::from_millis(100)).await;
+    world.set_cut(master, Some(Cut::FromPortolan));
+    world.restart(master);
+    sleep(Duration::from_millis(400)).await;
+    for number in 0..keys / 4 {
+        world.run(master, &["SET", &format!("new-{number}"), "value"]);
+    }
+    assert!(world.contents(master).contains_key("new-0"), "the master takes no writes");
+    world.set_cut(master, None);
+    sleep(2 * WARM_UP).await;
+    if !awaiting_adoption(&stage.shards()).await.is_empty() {
+        return stage.trace.fail("the restarted master is taken for a foreign server".to_owned());
+    }
+    if recovery::comes_to_rest(stage).await {
+        stage.trace.check(audit::no_loss_is_silent(stage));
+    }
+}
+
 /// Waits until a failover from `master` is stored.
 async fn is_replaced(stage: &RedisStage, master: ServerId) {
     let decided = async {
@@ -138,4 +168,12 @@ fn a_late_takeover_does_not_lose_the_writes_of_a_master_that_is_back() {
         it.most_lag_ms = 0;
     };
     assert_eq!(failing(20, keeps_all, return_whole), [0_u64; 0]);
+}
+
+#[test]
+fn an_untagged_master_with_less_data_and_new_writes_is_recognised() {
+    let forgets_tag = |it: &mut Layout| {
+        (it.setup.file, it.setup.persistence) = (ConfigFile::Absent, Persistence::AppendOnly);
+    };
+    assert_eq!(failing(20, forgets_tag, return_untagged_with_less), [0_u64; 0]);
 }
