@@ -1,5 +1,7 @@
 //! The body of an answer that refuses a request, as far as clients need it.
 
+use portolan_types::Message;
+use portolan_types::messages::json::message_with_id;
 use serde::Deserialize;
 
 /// The body of an error response: `{"error":{…}}`.
@@ -15,12 +17,8 @@ pub struct ErrorDetail {
     /// A stable, machine-readable error code.
     pub code: Option<String>,
     /// What was wrong, what it concerns, and what to do.
-    pub message: String,
+    #[serde(flatten, with = "message_with_id")]
+    pub message: Message,
     /// The position of the error in the request.
     pub at: Option<String>,
-    /// The stable id of the message. Servers before release 0.3.0 send none.
-    pub message_id: Option<String>,
-    /// The message's arguments, by name.
-    #[serde(default)]
-    pub message_args: serde_json::Map<String, serde_json::Value>,
 }

@@ -26,9 +26,6 @@ const MAX_SERVERS: usize = 32;
 /// not sent, so that it cannot make the headers too large.
 const MAX_SUBJECT: usize = 256;
 
-/// The ending of an error message which says that a member is still preparing something, such as compiling a plugin.
-/// These errors have no code of their own.
-const PREPARING: &str = "; try again soon";
 /// The number of retries, and the pause between them, while a member is still preparing something.
 const REPEATS: (u32, Duration) = (600, Duration::from_millis(500));
 
@@ -113,11 +110,8 @@ impl Client {
     async fn exchange(&self, request: Outgoing) -> Result<(HeaderMap, Vec<u8>), CallError> {
         let mut sent = self.members.send(&request).await;
         for repeat in 0..REPEATS.0 {
-            let Err(CallError::Refused { status: 503, message, .. }) = &sent else { break };
-            let Some(((reason, _), notify)) = message.split_once(PREPARING).zip(self.on_wait)
-            else {
-                break;
-            };
+            let preparation = sent.as_ref().err().and_then(CallError::preparation);
+            let Some((reason, notify)) = preparation.zip(self.on_wait) else { break };
             if repeat == 0 {
                 notify(reason);
             }

@@ -1,10 +1,21 @@
 //! Why a client cannot be made, or a call fails.
 
-use portolan_types::messages::Meaning;
+use portolan_types::Message;
 use reqwest::StatusCode;
-use serde_json::{from_value, json};
 
 use crate::ErrorReply;
+
+/// The ids of the messages which say that a member is still preparing something, such as compiling a plugin. These
+/// errors have no code of their own.
+const PREPARING: [&str; 5] = [
+    "dns-member-getting-plugin-others",
+    "dns-plugin-being-compiled-far-try",
+    "dns-records-being-converted-older-format",
+    "plugin-policy-awaited",
+    "plugin-policy-compiling",
+];
+/// The ending of the messages in `PREPARING`. It identifies them if the server is too old to send ids.
+const TRY_AGAIN: &str = "; try again soon";
 
 /// Why a client cannot be made.
 #[derive(Debug, thiserror::Error)]
@@ -29,8 +40,8 @@ pub enum CallError {
         code: Option<String>,
         /// The server's message, on one line.
         message: String,
-        /// The id and the arguments of the server's message, which stay the same when its wording changes.
-        meaning: Option<Box<Meaning>>,
+        /// The server's message with its id and its arguments, which stay the same when the wording changes.
+        original: Option<Message>,
     },
     /// No response arrived. The request may still have taken effect.
     #[error("cannot reach {server}: {reason}")]
@@ -74,22 +85,29 @@ impl CallError {
         matches!(self, Self::Unreadable(error) if error.to_string().contains("unknown variant `"))
     }
 
+    /// What the member is still preparing, if that is why it has refused the call.
+    pub(crate) fn preparation(&self) -> Option<&str> {
+        let Self::Refused { status: 503, message, original, .. } = self else { return None };
+        let has_id = |id: &&str| original.as_ref().is_some_and(|it| it.find(id).is_some());
+        let reason = message.split_once(TRY_AGAIN).map(|(reason, _)| reason);
+        reason.or(PREPARING.iter().any(has_id).then_some(message))
+    }
+
     pub(crate) fn refused(status: StatusCode, body: &str) -> Self {
-        let (code, message, meaning) = match serde_json::from_str(body) {
+        let (code, message, original) = match serde_json::from_str(body) {
             Ok(ErrorReply { error }) => {
-                let meaning = json!({"id": error.message_id, "args": error.message_args});
                 let message = match error.at {
                     Some(at) => format!("{} (at {at})", error.message),
-                    None => error.message,
+                    None => error.message.to_string(),
                 };
-                (error.code, message, from_value(meaning).ok())
+                (error.code, message, Some(error.message))
             }
             Err(_) => (None, format!("the server answered {status}"), None),
         };
         Self::Refused {
             status: status.as_u16(),
             code,
-            meaning,
+            original,
             // Escape line breaks and tabs as JSON does, so that a server's message cannot pass for further lines of the
             // client's output.
             message: message.replace('\n', "\\n").replace('\t', "\\t"),
@@ -104,13 +122,28 @@ mod tests {
     #[test]
     fn an_error_keeps_the_id_and_the_arguments_of_its_message() {
         let meaning = |body| match CallError::refused(StatusCode::CONFLICT, body) {
-            CallError::Refused { meaning, .. } => meaning,
+            CallError::Refused { original, .. } => original?.meaning().cloned(),
             other => panic!("{other}"),
         };
         let body = r#"{"error":{"message":"no","message_id":"a","message_args":{"line":"CT"}}}"#;
         let found = meaning(body).unwrap();
         assert_eq!((&*found.id, found.datum("line")), ("a", Some("CT")));
         assert_eq!(meaning(r#"{"error":{"message":"no"}}"#), None);
+    }
+
+    #[test]
+    fn a_member_that_still_prepares_is_recognised_by_the_id_or_by_an_old_servers_words() {
+        let reason = |error| {
+            let body = serde_json::json!({ "error": error }).to_string();
+            let error = CallError::refused(StatusCode::SERVICE_UNAVAILABLE, &body);
+            error.preparation().map(str::to_owned)
+        };
+        let with_id =
+            |id: &str| serde_json::json!({"message": "busy", "message_id": id, "message_args": {}});
+        assert_eq!(reason(with_id("plugin-policy-compiling")).as_deref(), Some("busy"));
+        assert_eq!(reason(with_id("group-no-leader")), None);
+        let old = serde_json::json!({"message": "compiling; try again soon"});
+        assert_eq!(reason(old).as_deref(), Some("compiling"));
     }
 
     #[test]

@@ -175,7 +175,7 @@ fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
     match answer {
         Some((_, CallError::Refused { status, code, .. })) => {
             let message = format!("no member can answer: {causes}");
-            CallError::Refused { status, code, message, meaning: None }
+            CallError::Refused { status, code, message, original: None }
         }
         _ => CallError::Unreachable {
             server: "any member".to_owned(),
@@ -191,7 +191,7 @@ mod tests {
 
     fn refused(status: u16, code: Option<&str>) -> CallError {
         let (code, message) = (code.map(str::to_owned), "no".to_owned());
-        CallError::Refused { status, code, message, meaning: None }
+        CallError::Refused { status, code, message, original: None }
     }
 
     fn broken() -> CallError {

@@ -61,7 +61,7 @@ pub(crate) fn add(records: &mut Records, value: &str) {
 
 fn refused(status: u16) -> GatewayError {
     let message = format!("status {status}");
-    CallError::Refused { status, code: None, message, meaning: None }.into()
+    CallError::Refused { status, code: None, message, original: None }.into()
 }
 
 impl Twin {

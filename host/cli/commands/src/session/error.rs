@@ -54,7 +54,7 @@ impl ClientError {
             409 | 412 => Some("conflict".to_owned()),
             _ => None,
         };
-        CallError::Refused { status, code, message, meaning: None }.into()
+        CallError::Refused { status, code, message, original: None }.into()
     }
 
     /// The error for `--json`: in the format of the API's errors, with the exit code added.

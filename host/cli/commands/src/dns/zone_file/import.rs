@@ -189,8 +189,9 @@ async fn check(
         },
         Ok(None) => CheckAnswer::Unchecked,
         Err(error) => match &error {
-            CallError::Refused { message, meaning, .. } => {
-                CheckAnswer::Refused(message.clone(), meaning.as_deref().cloned(), error)
+            CallError::Refused { message, original, .. } => {
+                let meaning = original.as_ref().and_then(|it| it.meaning()).cloned();
+                CheckAnswer::Refused(message.clone(), meaning, error)
             }
             _ => CheckAnswer::Failed(error),
         },
