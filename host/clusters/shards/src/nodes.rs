@@ -183,7 +183,7 @@ impl Nodes {
         })
     }
 
-    fn probe_timeout(&self, cluster: &Cluster) -> Duration {
+    pub(crate) fn probe_timeout(&self, cluster: &Cluster) -> Duration {
         self.options.with(&cluster.settings).probe_timeout()
     }
 

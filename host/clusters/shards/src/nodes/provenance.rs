@@ -384,7 +384,7 @@ impl<'a> Candidate<'a> {
         }
         let (engine, candidate) = nodes.reach(cluster, node)?;
         let (_, witness) = nodes.reach(cluster, witness)?;
-        let deadline = Instant::now() + nodes.options.with(&cluster.settings).probe_timeout();
+        let deadline = Instant::now() + nodes.probe_timeout(cluster);
         let compared = engine.compare_keys(&witness, &candidate, deadline).await;
         if !compared.is_complete {
             return Err(unproven());

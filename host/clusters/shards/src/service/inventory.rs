@@ -159,7 +159,7 @@ impl Inventory {
         let Ok(Some(tls)) = &self.nodes.secrets.tls(cluster.sealed_tls.as_ref()) else {
             return vec![];
         };
-        let patience = self.nodes.options.with(&cluster.settings).probe_timeout();
+        let patience = self.nodes.probe_timeout(cluster);
         let asked = nodes.iter().map(|node| async move {
             let info = tls.certificate_of(&node.addr, patience).await?;
             Some(CertificateView {
