@@ -113,6 +113,12 @@ async fn a_disk_that_something_else_fills_is_reported_and_keeps_room_for_the_dae
     let free = member.sum("portolan_disk_free_bytes", "").await as usize;
     let ballast = disk.path().join("other");
     File::create(&ballast).unwrap().write_all(&vec![1; free.saturating_sub(8 * MIB)]).unwrap();
+    // The warning may come from a measurement of half the ballast, when writes still have room.
+    eventually("the member has measured the whole ballast", async || {
+        let free = member.sum("portolan_disk_free_bytes", "").await as usize;
+        (free <= 8 * MIB + MIB / 4).then_some(()).ok_or(format!("{free} bytes are free"))
+    })
+    .await;
 
     reports_its_disk(&client, true).await;
     assert_eq!(put(&client, "key", 10).await.status, 507);
