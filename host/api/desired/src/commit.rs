@@ -2,8 +2,8 @@
 
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
-use portolan_steering::EditOptions;
 use portolan_steering::changes::Recorder;
+use portolan_steering::{EditOptions, SteeringError};
 use portolan_steering_store::SetEdit;
 
 use crate::error::DesiredError;
@@ -58,7 +58,8 @@ async fn commit_batch(
         count += 1;
     }
     let is_last = !steps[count..].iter().any(ActionGroup::is_batched);
-    recorder.commit(draft.transaction(), is_last).await?;
+    let txn = draft.transaction().map_err(SteeringError::from)?;
+    recorder.commit(txn, is_last).await?;
     Ok(count)
 }
 

@@ -399,7 +399,8 @@ impl Adoption {
             if spec.mode == Some(Mode::Watch) {
                 drafted.store.set_mode(&service.zone, Mode::Watch).await?;
             }
-            self.store().commit(draft.transaction()).await.map_err(SteeringError::from)?;
+            let txn = draft.transaction().map_err(SteeringError::from)?;
+            self.store().commit(txn).await.map_err(SteeringError::from)?;
             tracing::info!(name = %spec.name, service = %service.name, "name fails over");
             Ok((provider, takeover))
         })

@@ -52,7 +52,7 @@ impl<K> Default for Journal<K> {
     }
 }
 
-impl<K: Kind> Document for Journal<K> {}
+impl<K: Serialize + DeserializeOwned> Document for Journal<K> {}
 
 impl<K> Journal<K> {
     /// Adds an event, and drops the oldest one if there are too many.
@@ -88,6 +88,13 @@ impl Documents {
     ) -> Result<Revision, DocumentError> {
         if events.is_empty() {
             return self.commit(change).await;
+        }
+        if let Some(draft) = self.member.own_draft() {
+            let revision = self.commit(change).await?;
+            for (kind, text) in events {
+                draft.add_event(self.space, key, serde_json::json!(kind), text.clone());
+            }
+            return Ok(revision);
         }
         let mut contention = Contention::default();
         loop {

@@ -9,8 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use portolan_store::{Consistency, Op, Record, Revision, State, Txn};
+use portolan_store::{Consistency, Key, Op, Record, Revision, Space, State, Txn};
+use portolan_types::Message;
+use serde_json::Value;
 
+use crate::documents::journal::Journal;
+use crate::documents::{DocumentError, decode, encode};
 use crate::error::Error;
 use crate::member::{Destination, Inner, Member};
 
@@ -25,14 +29,22 @@ pub struct StoreDraft(Arc<Mutex<Versions>>, Arc<Inner>);
 struct Versions {
     base: State,
     now: Savepoint,
-    transactions: Vec<Txn>,
+    steps: Vec<Step>,
+}
+
+/// One change that was made on a draft.
+enum Step {
+    Transaction(Txn),
+    /// An event for the journal at a key, with its kind as JSON. A journal is a large document, so it is rewritten only
+    /// once, by [`StoreDraft::transaction`].
+    Event((Space, Key), Value, Message),
 }
 
 /// The state of a [`StoreDraft`] at one moment. Taking it does not copy the data.
 #[derive(Clone)]
 pub struct Savepoint {
     state: State,
-    transactions: usize,
+    steps: usize,
     bytes: u64,
 }
 
@@ -44,23 +56,28 @@ impl Member {
     /// The same errors as for a linearizable read with [`Member::get`].
     pub async fn draft(&self) -> Result<StoreDraft, Error> {
         let base = self.state(Consistency::Linearizable).await?;
-        let now = Savepoint { state: base.clone(), transactions: 0, bytes: 0 };
-        let versions = Versions { base, now, transactions: Vec::new() };
+        let now = Savepoint { state: base.clone(), steps: 0, bytes: 0 };
+        let versions = Versions { base, now, steps: Vec::new() };
         Ok(StoreDraft(Arc::new(Mutex::new(versions)), Arc::clone(&self.0)))
     }
 
     /// Runs a transaction's side effect outside the store, such as writing a log line. The effect is skipped if this
     /// handle writes only to a draft, a private copy of the store.
     pub fn side_effect<T>(&self, effect: impl FnOnce() -> T) -> Option<T> {
-        (!matches!(self.1, Destination::Draft(_))).then(effect)
+        self.own_draft().is_none().then(effect)
+    }
+
+    /// The draft that this handle reads and writes instead of the store, if there is one.
+    pub fn own_draft(&self) -> Option<&StoreDraft> {
+        match &self.1 {
+            Destination::Draft(draft) => Some(draft),
+            Destination::Leader | Destination::Hook(_) => None,
+        }
     }
 
     /// Runs `read` on this handle's draft, which is a private copy of the store. `None` if the handle has no draft.
     pub(super) fn read_draft<T>(&self, read: impl FnOnce(&State) -> T) -> Option<T> {
-        match &self.1 {
-            Destination::Draft(draft) => Some(read(&draft.0.lock().now.state)),
-            Destination::Leader | Destination::Hook(_) => None,
-        }
+        Some(read(&self.own_draft()?.0.lock().now.state))
     }
 }
 
@@ -74,6 +91,11 @@ impl StoreDraft {
         self.0.lock().apply(txn)
     }
 
+    /// Notes an event for the journal at `key`. Reads of the draft do not show the event.
+    pub(crate) fn add_event(&self, space: Space, key: &str, kind: Value, text: Message) {
+        self.0.lock().push(Step::Event((space, key.into()), kind, text));
+    }
+
     /// Captures the current state of this private copy of the store, so that later transactions can be undone.
     pub fn savepoint(&self) -> Savepoint {
         self.0.lock().now.clone()
@@ -82,7 +104,7 @@ impl StoreDraft {
     /// Undoes all transactions since a savepoint.
     pub fn restore(&self, savepoint: Savepoint) {
         let mut versions = self.0.lock();
-        versions.transactions.truncate(savepoint.transactions);
+        versions.steps.truncate(savepoint.steps);
         versions.now = savepoint;
     }
 
@@ -93,25 +115,50 @@ impl StoreDraft {
 
     /// Merges the transactions made on this private copy of the store into one. Committing it fails if any key in their
     /// conditions has changed since the copy was made.
-    pub fn transaction(&self) -> Txn {
+    ///
+    /// # Errors
+    /// If a journal that gets new events cannot be read.
+    pub fn transaction(&self) -> Result<Txn, DocumentError> {
         let versions = self.0.lock();
         let (mut guarded, mut last) = (BTreeMap::new(), BTreeMap::new());
-        for txn in &versions.transactions {
-            for guard in &txn.guards {
-                let found = revision_of(versions.base.get(guard.space, &guard.key));
-                guarded.insert((guard.space, &guard.key), found);
-            }
-            for op in &txn.ops {
-                let (Op::Put { space, key, .. } | Op::Delete { space, key }) = op;
-                last.insert((*space, key), op);
+        let mut events = BTreeMap::<_, Vec<_>>::new();
+        for step in &versions.steps {
+            match step {
+                Step::Event((space, key), kind, text) => {
+                    events.entry((*space, key)).or_default().push((kind, text));
+                }
+                Step::Transaction(txn) => {
+                    for guard in &txn.guards {
+                        let found = revision_of(versions.base.get(guard.space, &guard.key));
+                        guarded.insert((guard.space, &guard.key), found);
+                    }
+                    for op in &txn.ops {
+                        let (Op::Put { space, key, .. } | Op::Delete { space, key }) = op;
+                        last.insert((*space, key), op);
+                        events.remove(&(*space, key));
+                    }
+                }
             }
         }
         let mut txn = Txn::new();
+        for ((space, key), events) in events {
+            // Append to the store's newest journal, so that others' events since the draft began cause no conflict.
+            let newest = Member(Arc::clone(&self.1), Destination::Leader).peek(space, key);
+            guarded.entry((space, key)).or_insert(revision_of(newest.clone()));
+            let stored = match last.remove(&(space, key)) {
+                Some(_) => versions.now.state.get(space, key),
+                None => newest,
+            };
+            let journal = stored.map(|it| decode::<Journal<Value>>(key, &it.value));
+            let mut journal = journal.transpose()?.unwrap_or_default();
+            events.into_iter().for_each(|(kind, text)| journal.push(kind.clone(), text.clone()));
+            txn = txn.put(space, Arc::clone(key), encode(&journal));
+        }
         txn.ops.extend(last.into_values().cloned());
         for ((space, key), found) in guarded {
             txn = txn.guard(space, Arc::clone(key), found);
         }
-        txn
+        Ok(txn)
     }
 }
 
@@ -143,10 +190,14 @@ impl Versions {
                 }
             }
         }
-        self.transactions.push(txn.clone());
-        self.now.transactions += 1;
+        self.push(Step::Transaction(txn.clone()));
         self.now.bytes += txn.bytes();
         Ok(modified)
+    }
+
+    fn push(&mut self, step: Step) {
+        self.steps.push(step);
+        self.now.steps += 1;
     }
 }
 
@@ -157,9 +208,10 @@ fn revision_of(record: Option<Record>) -> Revision {
 #[cfg(test)]
 mod tests {
     use portolan_store::Consistency::Linearizable;
-    use portolan_store::{Scan, Space};
+    use portolan_store::Scan;
 
     use super::*;
+    use crate::documents::Documents;
     use crate::testing::start_ready;
 
     #[tokio::test]
@@ -191,9 +243,33 @@ mod tests {
             [None, Some(1)]
         );
 
-        member.txn(draft.transaction()).await.unwrap();
+        member.txn(draft.transaction().unwrap()).await.unwrap();
         assert_eq!(keys(&member).await, ["a", "b"]);
-        let again = member.txn(draft.transaction()).await;
+        let again = member.txn(draft.transaction().unwrap()).await;
         assert!(matches!(again, Err(Error::GuardFailed { .. })));
+    }
+
+    #[tokio::test]
+    async fn a_drafts_events_follow_those_that_others_have_stored_meanwhile() {
+        let data = tempfile::tempdir().unwrap();
+        let member = start_ready(data.path()).await;
+        let draft = member.draft().await.unwrap();
+        let stored = Documents::new(member.clone(), Space::Steering);
+        let drafted = stored.through(&draft.member());
+        let add = async |to: &Documents, text: &'static str| {
+            to.commit_with(Txn::new(), "events", &[('k', text.into())]).await.unwrap();
+        };
+        add(&drafted, "first").await;
+        let savepoint = draft.savepoint();
+        add(&drafted, "undone").await;
+        draft.restore(savepoint);
+        add(&stored, "meanwhile").await;
+        add(&drafted, "second").await;
+        assert!(draft.bytes() < 100, "the journal is not rewritten for each event");
+
+        stored.commit(draft.transaction().unwrap()).await.unwrap();
+        let journal = stored.journal::<char>("events", Linearizable).await.unwrap().unwrap();
+        let events = journal.document.entries.iter().map(|it| (it.number, it.text.as_str()));
+        assert_eq!(Vec::from_iter(events), [(0, "meanwhile"), (1, "first"), (2, "second")]);
     }
 }
