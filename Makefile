@@ -154,7 +154,7 @@ endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp and outage (both need root), verify, lines, sentinel, sites, postgres, everyday, history or idle. `BENCH=pause` and
+## isp, outage and servers (these need root), verify, lines, sentinel, sites, postgres, everyday, history or idle. `BENCH=pause` and
 ## `BENCH=stall` (needs root) take an hour each, and run only on request.
 bench: packages guests packaged
 	@tests/setup.sh all; tests/setup.sh bench

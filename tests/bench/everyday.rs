@@ -3,7 +3,7 @@
 //! One member serves the zones with its provider `local`. The services are in the large zone, which is the worst case.
 //! A client on loopback takes the times, so they are a little longer than those at the server.
 
-mod crawl;
+pub(crate) mod crawl;
 pub(crate) mod history;
 mod installation;
 

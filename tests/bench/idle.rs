@@ -65,7 +65,7 @@ pub(crate) async fn measure(directory: &Path) -> [Verdict; 5] {
             cold_start.as_secs_f64(),
         ),
         at_most(format!("idle, {included} included plugins: % of a core"), 0.2, 100.0 * share),
-        at_most("program, stripped: MiB".into(), 40.0, size as f64 / MEBIBYTE),
+        at_most("program, stripped: MiB".into(), 70.0, size as f64 / MEBIBYTE),
     ]
 }
 

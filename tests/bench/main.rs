@@ -44,6 +44,7 @@ mod restart;
 mod rounds;
 mod secure;
 mod sentinel;
+mod servers;
 mod signed;
 mod sites;
 mod steal;
@@ -108,7 +109,7 @@ struct Arguments {
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
             "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites", "postgres",
-            "outage",
+            "outage", "servers",
         ],
     )]
     operations: Vec<Operation>,
@@ -227,6 +228,7 @@ async fn measure(part: Operation, directory: &Path, arguments: &Arguments, repor
         Operation::Postgres => others.push(sites::postgres::measure(directory, quick).await),
         Operation::Sites => others.extend(sites::measure(directory, quick).await),
         Operation::Outage => others.extend(outage::measure(directory, quick).await),
+        Operation::Servers => others.extend(servers::measure(directory, quick).await),
         Operation::Stall => {
             others.extend(outage::stalls::measure(directory, arguments.minutes).await)
         }

@@ -70,6 +70,8 @@ pub(crate) enum Operation {
     Postgres,
     /// Masters and whole sites fall silent, in network namespaces. It needs root.
     Outage,
+    /// Thousands of servers are checked, beside HAProxy, in a network namespace. It needs root.
+    Servers,
     /// Counts false failovers among stalls and lost packets, for an hour. It needs root. Only on request.
     Stall,
     /// Members stand still for moments, for an hour. Only on request.

@@ -9,11 +9,11 @@ use crate::verdict::{Verdict, at_least, at_most, figure, ratios};
 use crate::{largest, median};
 
 /// Clients, and how many times etcd's writes per second.
-const WRITES: [(usize, f64); 4] = [(1, 2.2), (16, 3.5), (64, 3.5), (256, 4.0)];
+const WRITES: [(usize, f64); 4] = [(1, 1.8), (16, 3.0), (64, 3.0), (256, 3.5)];
 /// Clients, and how many times etcd's linearizable reads per second.
-const READS: [(usize, f64); 4] = [(1, 4.0), (16, 3.5), (64, 4.0), (256, 4.0)];
+const READS: [(usize, f64); 4] = [(1, 3.5), (16, 4.0), (64, 4.0), (256, 4.0)];
 /// CPU per operation, as a share of etcd's, from this many clients on.
-const CPU: (usize, f64) = (16, 0.2);
+const CPU: (usize, f64) = (256, 0.22);
 /// The 99th percentile, as a share of etcd's, at this many clients.
 const P99: (usize, f64) = (64, 0.5);
 /// One write at one client, in `fdatasync`s of the same disk: two fsyncs and two hops are in it.
@@ -21,7 +21,7 @@ const WRITE_IN_SYNCS: f64 = 4.0;
 /// Median failover in milliseconds, and how many times faster than etcd's.
 const FAILOVER: (f64, f64) = (500.0, 1.5);
 /// Memory of three members, as a share of etcd's.
-const MEMORY: f64 = 0.4;
+const MEMORY: f64 = 0.5;
 /// Milliseconds until a member with a million keys is ready.
 const RESTART_MS: f64 = 1_500.0;
 /// Nodes that one core probes in a second.

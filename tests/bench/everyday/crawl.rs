@@ -12,15 +12,15 @@ const ROUNDS: usize = 3;
 const OF_A_KIND: usize = 2;
 
 /// What one address takes.
-pub(super) struct Timed {
+pub(crate) struct Timed {
     pub(super) address: String,
     /// The median of the `rounds`.
-    pub(super) ms: f64,
+    pub(crate) ms: f64,
     pub(super) rounds: Vec<f64>,
 }
 
 /// The slowest address of each path that links lead to, from the overview and from the `others`.
-pub(super) async fn slowest_by_path(client: &Client, others: &[&str]) -> BTreeMap<String, Timed> {
+pub(crate) async fn slowest_by_path(client: &Client, others: &[&str]) -> BTreeMap<String, Timed> {
     let first = others.iter().chain(&["/ui/"]).map(ToString::to_string);
     let mut waiting: VecDeque<String> = first.collect();
     let mut taken = BTreeMap::<String, Vec<String>>::new();

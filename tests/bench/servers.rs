@@ -1,0 +1,130 @@
+//! Many names with two servers each, which one member checks once a second: the time of `portolan apply`, the
+//! processor time for a check beside HAProxy's, a failover of many names at once, and each page and list.
+//!
+//! Everything is measured at two sizes that are ten times apart, to show each cost that grows faster than its input.
+
+mod farm;
+mod haproxy;
+mod installation;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use self::farm::{Farm, Scheme};
+use self::installation::Installation;
+use crate::everyday::crawl;
+use crate::verdict::{Verdict, at_most, figure};
+use crate::{SETTLE, may_make_networks, median, progress};
+
+const APPLY_GOAL_S: f64 = 10.0;
+/// How many times as long a task may take at ten times the size.
+const TENFOLD_GOAL: f64 = 12.0;
+/// How much longer the failover of a quarter of the names may take than that of one name.
+const QUARTER_GOAL_S: f64 = 1.0;
+/// The routes that list or summarise all sites or services.
+const LISTS: [&str; 8] = [
+    "/api/v1/status",
+    "/api/v1/sites",
+    "/api/v1/dns/sites",
+    "/api/v1/dns/services",
+    "/api/v1/dns/checks",
+    "/api/v1/dns/health",
+    "/api/v1/desired-state",
+    "/metrics",
+];
+/// The member is starved in this many cycles. In each, it stands still for longer than a check's timeout, and then runs
+/// for a moment.
+const STARVATION: (u32, Duration, Duration) =
+    (15, Duration::from_millis(1_700), Duration::from_millis(20));
+
+/// `is_quick` chooses a tenth of the sizes.
+pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
+    if !may_make_networks("many servers") {
+        return Vec::new();
+    }
+    let many = if is_quick { 500 } else { 5_000 };
+    let (few, farm) = (many / 10, Farm::start(directory).await);
+    let mut verdicts = Vec::new();
+    let small = at_size(&farm, few, &mut verdicts).await;
+    let large = at_size(&farm, many, &mut verdicts).await;
+    for (task, large_ms) in large {
+        let Some(small_ms) = small.get(&task) else { continue };
+        let what = format!("{task}: {many} names ÷ {few} names");
+        let times = [("few, ms", *small_ms), ("many, ms", large_ms)];
+        verdicts.push(at_most(what, TENFOLD_GOAL, large_ms / small_ms).beside(times));
+    }
+
+    // The handshakes of all servers would need more cores than the checker and the servers have together.
+    let (installation, _) = Installation::start(&farm, few, Scheme::Https).await;
+    let ours_us = farm.time_per_check_us(installation.daemon.running()).await;
+    drop(installation);
+    verdicts.push(beside_haproxy(&farm, few, Scheme::Https, ours_us).await);
+    verdicts
+}
+
+/// Adds the verdicts for one number of names. Returns the milliseconds of each task whose growth is judged.
+async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeMap<String, f64> {
+    progress(&format!("{names} names with two servers each"));
+    let (installation, apply_s) = Installation::start(farm, names, Scheme::Http).await;
+    verdicts.push(at_most(format!("`portolan apply` of {names} names, s"), APPLY_GOAL_S, apply_s));
+    let ours_us = farm.time_per_check_us(installation.daemon.running()).await;
+    let mebibytes = installation.daemon.running().resident_bytes() >> 20;
+    verdicts.push(figure(format!("a member with {names} names, MiB"), mebibytes as f64));
+
+    let mut times_ms = pages_and_lists_ms(&installation).await;
+    times_ms.insert("`portolan apply`".to_owned(), apply_s * 1e3);
+
+    let one_s = installation.failover_s(farm, &[0]).await;
+    let quarter = Vec::from_iter((0..names).filter(|it| Farm::is_in_quarter(*it)));
+    let quarter_s = installation.failover_s(farm, &quarter).await;
+    let what = format!("a quarter of {names} preferred servers silent, s more than one");
+    let times = [("one, s", one_s), ("a quarter, s", quarter_s)];
+    verdicts.push(at_most(what, QUARTER_GOAL_S, quarter_s - one_s).beside(times));
+
+    let what = format!("false alarms of a starved member with {names} names");
+    verdicts.push(at_most(what, 0.0, false_alarms(&installation).await as f64));
+    drop(installation);
+    verdicts.push(beside_haproxy(farm, names, Scheme::Http, ours_us).await);
+    times_ms
+}
+
+async fn beside_haproxy(farm: &Farm, names: u32, scheme: Scheme, ours_us: f64) -> Verdict {
+    let theirs_us = farm.time_per_check_us(&haproxy::start(farm, names, scheme)).await;
+    let what = format!("processor time of an {scheme:?} check ÷ HAProxy's, {names} names");
+    at_most(what, 1.0, ours_us / theirs_us)
+        .beside([("Portolan, µs", ours_us), ("HAProxy, µs", theirs_us)])
+}
+
+async fn pages_and_lists_ms(installation: &Installation) -> BTreeMap<String, f64> {
+    let client = installation.daemon.client();
+    let pages = crawl::slowest_by_path(&client, &[]).await.into_iter();
+    let mut times_ms = BTreeMap::from_iter(pages.map(|(path, it)| (format!("`{path}`"), it.ms)));
+    for path in LISTS {
+        let mut rounds = Vec::new();
+        for _ in 0..3 {
+            let began = Instant::now();
+            let reply = client.get(path).await;
+            assert_eq!(reply.status, 200, "{path}: {}", reply.body);
+            rounds.push(began.elapsed().as_secs_f64() * 1e3);
+        }
+        times_ms.insert(format!("`{path}`"), median(rounds));
+    }
+    times_ms
+}
+
+/// How many healthy servers are declared down while the member gets almost no processor time.
+async fn false_alarms(installation: &Installation) -> usize {
+    let (cycles, stands, runs) = STARVATION;
+    let (daemon, before) = (&installation.daemon, installation.last_event().await);
+    for _ in 0..cycles {
+        daemon.pause();
+        sleep(stands).await;
+        daemon.resume();
+        sleep(runs).await;
+    }
+    sleep(SETTLE).await;
+    installation.alarms_after(before).await
+}
