@@ -127,6 +127,7 @@ check-member-cannot-reach-out = 本成员无法对外连接：{ $error }
 check-member-enables-no-command-name = 本成员未启用这个命令；可在其配置的 `commands` 下添加：{ $name } = ["/path/to/program"]
 check-member-no-route = 本成员没有到 { $address } 的路由
 check-member-not-enable-command = 本成员未启用命令 { $name }
+check-member-overloaded = 本成员负载过高，无法判断服务器是否无应答
 check-member-trusts-no-certificate-authority = 本成员不信任任何 CA：{ $error }；请安装操作系统的 CA 证书，或在其配置中指定证书文件
 check-more-than-addresses = { $family } 地址超过 { $max_addresses } 个
 check-must-be-to = 必须在 1 到 127 之间

@@ -124,13 +124,16 @@ pub fn of_service_at(service: &Service, site: &Site, address: IpAddr) -> Option<
     Some(Target::Server { address, check })
 }
 
-/// All health check targets, each with the sites and services that it is checked for.
+/// Health check targets, each with the sites and services that it is checked for.
+pub type Targets = BTreeMap<TargetId, (Target, Vec<Message>)>;
+
+/// All health check targets of these sites and services.
 pub fn all<'a>(
     sites: &[&Site],
     services: impl Iterator<Item = &'a Service>,
     known: &SiteAddresses,
-) -> BTreeMap<TargetId, (Target, Vec<Message>)> {
-    let mut targets: BTreeMap<TargetId, (Target, Vec<Message>)> = BTreeMap::new();
+) -> Targets {
+    let mut targets = Targets::new();
     let mut add = |target: Option<Target>, purpose: Message| {
         if let Some(target) = target {
             let (_, purposes) = targets.entry(target.id()).or_insert_with(|| (target, Vec::new()));
@@ -148,13 +151,11 @@ pub fn all<'a>(
     }
     let positions = BTreeMap::from_iter(sites.iter().enumerate().map(|(at, it)| (&it.code, at)));
     for service in services.filter(|service| service.check.is_some()) {
-        let own: Vec<&Site> = if service.runs_everywhere() {
-            sites.to_vec()
-        } else {
-            let named = service.named_sites().filter_map(|(_, code)| positions.get(code));
-            BTreeSet::from_iter(named).into_iter().map(|at| sites[*at]).collect()
-        };
-        for site in own.into_iter().filter(|site| service.runs_at(&site.code)) {
+        let own = service.own_sites().map(|codes| {
+            let found = BTreeSet::from_iter(codes.into_iter().filter_map(|it| positions.get(it)));
+            Vec::from_iter(found.into_iter().map(|at| sites[*at]))
+        });
+        for site in own.as_deref().unwrap_or(sites).iter().filter(|it| service.runs_at(&it.code)) {
             let families = service.types.iter().map(|rtype| rtype.family());
             for address in families.flat_map(|family| addresses(site, family, known)) {
                 let target = of_service_at(service, site, *address);

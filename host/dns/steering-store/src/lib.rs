@@ -151,16 +151,12 @@ impl SteeringStore {
         service: &Service,
         consistency: Consistency,
     ) -> Result<Vec<Site>, SteeringError> {
-        if service.runs_everywhere() {
-            return Ok(self
-                .load_sites(consistency)
-                .await?
-                .into_iter()
-                .map(|it| it.document)
-                .collect());
-        }
+        let Some(own) = service.own_sites() else {
+            let all = self.load_sites(consistency).await?;
+            return Ok(all.into_iter().map(|it| it.document).collect());
+        };
         let (mut sites, mut consistency) = (Vec::new(), consistency);
-        let named = BTreeSet::from_iter(service.named_sites().map(|(_, code)| keys::site(code)));
+        let named = BTreeSet::from_iter(own.into_iter().map(keys::site));
         for key in named {
             sites.extend(self.load::<Site>(&key, consistency).await?.map(|it| it.document));
             // The first read has brought this member's copy of the store up to date, so the remaining reads can be

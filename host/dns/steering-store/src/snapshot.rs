@@ -1,10 +1,12 @@
 //! The in-memory snapshot that every member keeps of the stored sites and services, their health, and which sites serve
 //! each line.
 
-mod checked_services;
+mod derived;
+mod excerpt;
 mod feed;
 mod health;
 mod service_health;
+mod services_by_site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,20 +14,21 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use imbl::OrdMap;
 use portolan_consensus::documents::{Stored, decode};
-use portolan_consensus::{Consistency, Member, Record, Space};
+use portolan_consensus::{Consistency, Member, Record, Space, WatchError};
 use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
 use portolan_health::Silence;
 use portolan_health::Verdict;
-use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::targets::TargetId;
 use portolan_lines::{
     EvacuatedSite, Figures, LineVerdicts, MasterSites, Owners, PolicyStatus, Service, Site,
     SiteAddresses,
 };
 use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
-use self::checked_services::CheckedServices;
+use self::derived::DerivedCache;
 pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
+use self::services_by_site::ServicesBySite;
 use super::{DetectedAddresses, MergedActions, keys};
 use crate::error::SteeringError;
 use crate::{ClientTtls, NameDocument as _, WatchedZone};
@@ -76,8 +79,9 @@ pub struct SteeringSnapshot {
     /// The `Owners` document (which sites serve a service's lines) that was decoded last, with its JSON text. Services
     /// that failed over together have identical documents, and share one decoded copy.
     pub last_owners: Option<(Bytes, Owners)>,
-    /// The services that have a health check, by site. [`Self::apply`] keeps this index up to date.
-    checked: CheckedServices,
+    /// [`Self::apply`] keeps this index up to date.
+    by_site: ServicesBySite,
+    derived: DerivedCache,
 }
 
 impl SteeringSnapshot {
@@ -110,10 +114,15 @@ impl SteeringSnapshot {
         Ok(snapshot)
     }
 
-    /// Returns a copy of the snapshot that includes every log entry the member has applied since. It decodes only
-    /// changed documents, but reloads everything if one was deleted.
+    /// Returns a copy of the snapshot that includes every log entry the member has applied since.
     pub(crate) async fn caught_up(&self, member: &Member) -> Result<Self, SteeringError> {
         let state = member.state(Consistency::Stale).await?;
+        if member.own_draft().is_none()
+            && let Ok(newer) = self.replayed(member, state.revision())
+        {
+            return Ok(newer);
+        }
+        // No watch has the changes, so find the changed documents by their revisions. Reload all if one was deleted.
         let (mut newer, mut stored) = (self.clone(), 0);
         newer.revision = state.revision();
         for prefix in Self::PREFIXES {
@@ -128,6 +137,16 @@ impl SteeringSnapshot {
             true => Ok(newer),
             false => Self::load(member, &Self::PREFIXES).await,
         }
+    }
+
+    /// A copy of the snapshot with the store's changes up to the revision `until`.
+    fn replayed(&self, member: &Member, until: Revision) -> Result<Self, WatchError> {
+        let mut changes = member.watch(Space::Steering, "", self.revision);
+        let mut newer = Self { revision: until, ..self.clone() };
+        while let Some(change) = changes.try_next()?.filter(|it| it.revision <= until) {
+            newer.apply(&change.key, change.record.as_ref());
+        }
+        Ok(newer)
     }
 
     fn count(&self) -> usize {
@@ -214,13 +233,6 @@ impl SteeringSnapshot {
             && self.masters.ptr_eq(&other.masters)
     }
 
-    /// All health check targets, each with descriptions of what it is checked for.
-    pub fn purposes(&self) -> BTreeMap<TargetId, (Target, Vec<Message>)> {
-        let sites: Vec<&Site> = self.sites.values().map(|it| &it.document).collect();
-        let services = self.services.values().map(|it| &it.document);
-        targets::all(&sites, services, &self.addresses())
-    }
-
     /// Updates this in-memory snapshot after the store key `key` has changed. `record` is the new value, or `None` if
     /// the key was deleted.
     pub fn apply(&mut self, key: &str, record: Option<&Record>) {
@@ -275,10 +287,14 @@ impl SteeringSnapshot {
         key: &str,
         record: Option<&Record>,
     ) -> Result<(), Message> {
-        let before = self.services.get(name).map(|it| it.document.clone());
-        update(&mut self.services, name, key, record)?;
-        self.checked.replace(name, before.as_ref(), self.services.get(name).map(|it| &it.document));
-        Ok(())
+        if let Some(before) = self.services.get(name) {
+            self.by_site.remove(name, &before.document);
+        }
+        let updated = update(&mut self.services, name, key, record);
+        if let Some(after) = self.services.get(name) {
+            self.by_site.insert(name, &after.document);
+        }
+        updated
     }
 
     fn update_owners(
@@ -335,18 +351,31 @@ impl SteeringSnapshot {
         sites.map(|stored| stored.document.clone()).collect()
     }
 
-    /// The only sites that can matter to a service, by code: those that it names, and those that serve its lines now.
-    /// `None` if the service runs at every site, so that a caller can share [`Self::all_sites`] among such services.
-    pub fn own_sites(&self, service: &Service) -> Option<Vec<Site>> {
-        if service.runs_everywhere() {
-            return None;
+    /// The only sites that can matter to a service, by code: those at which it may run, and those that serve its lines
+    /// now.
+    pub fn sites_of(&self, service: &Service) -> Vec<&Site> {
+        match self.site_keys(service) {
+            Some(keys) => {
+                keys.iter().filter_map(|it| Some(&self.sites.get(it)?.document)).collect()
+            }
+            None => self.sites.values().map(|it| &it.document).collect(),
         }
+    }
+
+    /// The keys of [`Self::sites_of`] in the map of sites. `None` if the service runs at every site.
+    fn site_keys(&self, service: &Service) -> Option<BTreeSet<String>> {
         let lines = self.owners.get(service.name.as_str()).map(|it| it.document.lines.values());
         let serving =
             lines.into_iter().flatten().flat_map(|it| it.values()).flat_map(|it| &it.sites);
-        let codes = service.named_sites().map(|(_, code)| code).chain(serving);
-        let keys = BTreeSet::from_iter(codes.map(|it| it.as_str().to_ascii_lowercase()));
-        Some(keys.iter().filter_map(|key| Some(self.sites.get(key)?.document.clone())).collect())
+        let codes = service.own_sites()?.into_iter().chain(serving);
+        Some(codes.map(|it| it.as_str().to_ascii_lowercase()).collect())
+    }
+
+    /// The services that run at a site and have a health check there.
+    pub fn checked_services_at(&self, code: &SiteCode) -> impl Iterator<Item = &Service> {
+        let names = self.by_site.at(code, true);
+        let services = names.filter_map(|name| Some(&self.services.get(name)?.document));
+        services.filter(|it| it.check_at(code).is_some() && it.runs_at(code))
     }
 
     /// The weights of the sites that have one.

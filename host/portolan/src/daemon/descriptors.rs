@@ -31,6 +31,11 @@ pub(super) fn dns_connections() -> usize {
     open_files().div_ceil(8)
 }
 
+/// The upper bound on the health checks that run at the same time, whatever `checks.probes_at_once` says.
+pub(super) fn probes() -> usize {
+    (open_files() / 8).max(LEFT / 2)
+}
+
 fn open_files() -> usize {
     let limit = getrlimit(Resource::RLIMIT_NOFILE).ok();
     let limit = limit.and_then(|(soft, _)| usize::try_from(soft).ok());

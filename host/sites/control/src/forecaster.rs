@@ -10,7 +10,7 @@ use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
     AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
     Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
-    SiteView, SitesError, Traffic, is_same_site,
+    SiteView, SitesError, Traffic, TrafficSite, is_same_site,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
@@ -27,6 +27,14 @@ pub(crate) const TOPIC: &str = "sites.forecast";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 type Answer = Result<Forecast, Message>;
+
+/// Where the addresses and the members are. Finding that out takes a pass over all sites, so forecasts that follow one
+/// another share it.
+pub(crate) struct Layout {
+    book: AddressBook,
+    /// The sites that have members.
+    sites: Vec<TrafficSite>,
+}
 
 #[derive(Clone)]
 pub(crate) struct Forecaster {
@@ -174,6 +182,15 @@ impl Forecaster {
         portolan_types::messages::json::answer(&answer)
     }
 
+    /// Finds where the addresses, the members and the database nodes are. Fails unless this member leads.
+    pub(crate) async fn layout(&self) -> Result<Layout, SitesError> {
+        self.member.confirm_leadership().await?;
+        let book = self.locate().await?;
+        let mut sites = self.traffic.sites().await?;
+        sites.retain(|it| !it.members.is_empty());
+        Ok(Layout { book, sites })
+    }
+
     /// Assigns a site to each database node that has none configured, by looking up the node's address. Returns the
     /// table of the sites' addresses that it used.
     pub(crate) async fn locate(&self) -> Result<AddressBook, SitesError> {
@@ -185,18 +202,26 @@ impl Forecaster {
     }
 
     async fn here(&self, scenario: &Scenario, effort: Effort) -> Result<Forecast, SitesError> {
-        self.member.confirm_leadership().await?;
-        let (book, site) = (self.locate().await?, &scenario.site);
-        let (sites, view) = (self.traffic.sites().await?, self.member.view());
+        self.within(&self.layout().await?, scenario, effort).await
+    }
+
+    /// Makes a forecast on the leader.
+    pub(crate) async fn within(
+        &self,
+        Layout { book, sites }: &Layout,
+        scenario: &Scenario,
+        effort: Effort,
+    ) -> Result<Forecast, SitesError> {
+        let (site, view) = (&scenario.site, self.member.view());
         let (_, (_, election_ms)) = self.member.timing();
-        let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
-        let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
+        let whole = quorum::without(&view, sites, BTreeSet::new(), election_ms);
+        let rest = quorum::without(&view, sites, quorum::members_at(sites, site), election_ms);
         // When forecasting a site's loss, assume that the Raft members at that site are gone. A planned move leaves
         // them running.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
-        let mut data = self.data.forecast(scenario, acting, &book, effort).await?;
+        let mut data = self.data.forecast(scenario, acting, book, effort).await?;
         let (shards, assumed) =
-            (data.masters.len(), Assumed { scenario, quorum: acting, book: &book, effort });
+            (data.masters.len(), Assumed { scenario, quorum: acting, book, effort });
         let resources =
             Box::pin(resources::add(&self.fleet, &self.witness.store, assumed, &mut data)).await?;
         let traffic = self.traffic.forecast(scenario, acting, &data, effort).await?;
@@ -241,7 +266,7 @@ impl Forecaster {
                 "whether the other sites can carry the load"
             )],
         };
-        let mut evidence = self.of_group(scenario, &forecast.quorum, &book).await?;
+        let mut evidence = self.of_group(scenario, &forecast.quorum, book).await?;
         for part in [traffic.evidence, data.evidence] {
             evidence.decided.extend(part.decided);
             evidence.needs.extend(part.needs);
@@ -254,7 +279,7 @@ impl Forecaster {
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
         let mut ports = self.name_servers(&mut evidence.decided, &hearing, lost);
-        match listeners::discovery(&hearing.listeners, lost, (&book, site)) {
+        match listeners::discovery(&hearing.listeners, lost, (book, site)) {
             Some(_) if data.replica_sets.is_empty() => {}
             Some(discovery) => {
                 evidence.decided.extend(discovery.decided);

@@ -23,7 +23,7 @@ use crate::plans::Plans;
 use crate::quorum::members_at;
 use crate::resources::{Fleet, states};
 use crate::stalls::{self, OwnWatch};
-use crate::store::{LOSSES, READINESS, SiteStore, StoredReadiness};
+use crate::store::{LOSSES, READINESS, SiteStore, StoredReadiness, by_site};
 use crate::witness::{self, Memory, Witness};
 
 /// How long the status shows a maintenance window's failed run, in milliseconds, unless the window runs again or is
@@ -188,9 +188,10 @@ impl Sites {
         if let Some(out) = state.evacuation.as_ref().filter(|it| find(&sites, &it.site).is_err()) {
             sites.push(SiteView { name: out.site.clone(), ..SiteView::default() });
         }
+        let readiness = by_site(&readiness.sites);
         for site in &mut sites {
             let is_it = |name: &str| is_same_site(name, &site.name);
-            site.readiness = readiness.sites.iter().find(|it| is_it(&it.site)).cloned();
+            site.readiness = readiness.get(&site.name.to_ascii_lowercase()).copied().cloned();
             site.evacuation = state.evacuation.clone().filter(|it| is_it(&it.site));
             site.plan = open.as_ref().filter(|it| is_it(&it.scenario.site)).map(|it| it.id);
         }

@@ -1,5 +1,7 @@
 //! Stores the documents of site operations, such as evacuation plans, in the store's key space `system`.
 
+use std::collections::HashMap;
+
 use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
 use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
@@ -39,6 +41,11 @@ pub(crate) struct StoredReadiness {
 }
 
 impl Document for StoredReadiness {}
+
+/// Indexes the readiness of sites by their names in lower case.
+pub(crate) fn by_site(all: &[Readiness]) -> HashMap<String, &Readiness> {
+    all.iter().map(|it| (it.site.to_ascii_lowercase(), it)).collect()
+}
 
 pub(crate) fn plan_key(id: u64) -> String {
     format!("{PLANS}{id:010}")

@@ -80,8 +80,8 @@ pub struct Readiness {
     /// The number of services, shards and other components that would not recover from the loss of the site, or whose
     /// recovery is unverified.
     pub count: usize,
-    /// The first ten risks of losing the site. Each names a service, shard or other component that would not recover,
-    /// or whose recovery is unverified.
+    /// The first ten risks of losing the site, or fewer if over 100 sites are at risk. Each names a service, shard or
+    /// other component that would not recover, or whose recovery is unverified.
     pub risks: Vec<Risk>,
     /// Since when the site has been safe to lose, or unsafe to lose, in milliseconds since 1970.
     pub since_ms: u64,

@@ -1,6 +1,8 @@
 //! Decides when problems that concern a whole site are sent to webhooks. The decision uses timestamps from the
 //! replicated store, not from memory, because evacuating a site often changes the Raft leader.
 
+use std::collections::HashMap;
+
 use std::time::Duration;
 
 use portolan_site_model::{Direction, Plan, PlanState, Risk, SitesStatus};
@@ -60,8 +62,9 @@ fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<Sit
             .filter(|it| it.kind != TroubleKind::SiteAtRisk || !is_younger(it, LASTS_MS))
             .map(|it| (it, Revision::LATEST)),
     );
+    let at_risk = HashMap::<_, _>::from_iter(status.at_risk.iter().map(|it| (&*it.site, it)));
     let alarm = |(trouble, until): (Trouble, Revision)| {
-        let site = status.at_risk.iter().find(|it| it.site == trouble.subject);
+        let site = at_risk.get(trouble.subject.as_str());
         SiteAlarm {
             trouble,
             until,

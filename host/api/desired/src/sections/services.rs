@@ -113,9 +113,7 @@ impl Managed for ServiceResource {
     }
 
     async fn warning(state: &DesiredState, view: &Self::View) -> Option<Message> {
-        let snapshot = state.steering.store.snapshot();
-        let sites = snapshot.own_sites(&view.service).unwrap_or_else(|| snapshot.all_sites());
-        state.steering.health.obstacle_of(&view.service, &sites)
+        state.steering.health.obstacle_of(&view.service)
     }
 
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {

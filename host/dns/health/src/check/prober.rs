@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_outbound::{PrivateNetworks, not_allowed};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use self::timeout::{Expiry, within};
 use self::trust::Trust;
 use super::bounds::check_command_name;
 use super::probe::{ProbeFailure, ProbeSetupError, Probed};
@@ -21,8 +23,14 @@ mod command;
 mod dial;
 mod icmp;
 mod request;
+mod timeout;
 mod trust;
 mod visitor;
+
+/// How many commands may run at the same time. Each is a process, which costs far more than a connection.
+const COMMANDS_AT_ONCE: usize = 256;
+/// For how long a member counts as overloaded after it has had to discard a probe.
+const OVERLOAD_LASTS: Duration = Duration::from_secs(60);
 
 /// A member's configuration for health checks: what probes may do, and how many may run at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +53,8 @@ impl Default for ProbeOptions {
         Self {
             commands: BTreeMap::new(),
             extra_ca_file: None,
-            probes_at_once: 256,
+            // A silent server occupies a probe for its whole timeout. Thousands of them must not delay the others.
+            probes_at_once: 16_384,
             private_networks: PrivateNetworks::default(),
         }
     }
@@ -62,7 +71,10 @@ struct Shared {
     /// How many of the concurrency permits are reserved for targets that have no probe running. A second, overlapping
     /// probe of a target may not use them.
     reserved: usize,
+    command_permits: Semaphore,
     private_networks: PrivateNetworks,
+    /// When this member last discarded a probe, because it was too busy to follow it.
+    overloaded_at: Mutex<Option<Instant>>,
 }
 
 impl Prober {
@@ -77,7 +89,9 @@ impl Prober {
             trust: Trust::new(options.extra_ca_file.as_deref())?,
             permits: Semaphore::new(options.probes_at_once.clamp(1, Semaphore::MAX_PERMITS)),
             reserved: options.probes_at_once / 2,
+            command_permits: Semaphore::new(COMMANDS_AT_ONCE),
             private_networks: options.private_networks,
+            overloaded_at: Mutex::default(),
         })))
     }
 
@@ -107,6 +121,11 @@ impl Prober {
             && self.0.permits.available_permits() > self.0.reserved
     }
 
+    /// Whether this member has recently been too busy to tell a silent server from its own delay.
+    pub fn is_overloaded(&self) -> bool {
+        self.0.overloaded_at.lock().is_some_and(|at| at.elapsed() < OVERLOAD_LASTS)
+    }
+
     /// Runs `check` against `address` over a new connection, without resolving any name. The whole probe may take
     /// `timeout` (see [`Pace::timeout`](super::Pace::timeout)). Dropping the future cancels the probe.
     pub async fn probe(
@@ -118,12 +137,23 @@ impl Prober {
         if let Some(obstacle) = self.obstacle(address, check) {
             return Err(ProbeFailure::Unable(obstacle));
         }
-        // Acquiring a permit to probe never fails, because the semaphore is never closed.
+        // Acquiring a permit never fails, because the semaphores are never closed.
+        let _command_permit = match check.kind {
+            CheckKind::Command { .. } => Some(self.0.command_permits.acquire().await),
+            _ => None,
+        };
         let _permit = self.0.permits.acquire().await;
         let begun = Instant::now();
-        match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {
+        match within(timeout, self.ask(address, &check.kind)).await {
             Ok(answer) => answer.map(|expires_ms| Probed { took: begun.elapsed(), expires_ms }),
-            Err(_) => Err(ProbeFailure::Silent(message!(
+            Err(Expiry::Overload) => {
+                *self.0.overloaded_at.lock() = Some(Instant::now());
+                Err(ProbeFailure::Unable(message!(
+                    "check-member-overloaded",
+                    "this member is overloaded, and cannot tell whether the server is silent"
+                )))
+            }
+            Err(Expiry::Silence) => Err(ProbeFailure::Silent(message!(
                 "dial-no-answer-within-ms",
                 "no answer within {ms} ms",
                 ms = timeout.as_millis()

@@ -1,7 +1,7 @@
 //! The order of a service's sites for each line. It follows the sites' own lines and priorities, unless the service
 //! overrides them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{LineCode, SiteCode};
 use portolan_health::Check;
@@ -59,11 +59,11 @@ impl Service {
         self.is_regular(code) || self.is_last_resort(code)
     }
 
-    /// Whether the service runs at every site. Otherwise it runs only at sites among [`Self::named_sites`], so that
-    /// callers need not look at any other.
-    pub fn runs_everywhere(&self) -> bool {
-        self.primary.is_none()
-            && matches!(&self.target, Target::Sites(SitesTarget { sites: SiteChoice::All(_) }))
+    /// The only sites that can matter to the service: those that it names. `None` if it runs at every site.
+    pub fn own_sites(&self) -> Option<BTreeSet<&SiteCode>> {
+        let is_everywhere = self.primary.is_none()
+            && matches!(&self.target, Target::Sites(SitesTarget { sites: SiteChoice::All(_) }));
+        (!is_everywhere).then(|| self.named_sites().map(|(_, code)| code).collect())
     }
 
     /// Whether the service runs at a site normally, rather than only while no other site is healthy (`last_resort`).

@@ -1,9 +1,10 @@
 //! Derives the health of sites and services from the health check verdicts in a snapshot.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode, SiteCode};
@@ -28,6 +29,8 @@ pub struct SnapshotHealth<'a> {
     pub now_ms: u64,
     /// The health of each site, computed once for all services.
     sites: Mutex<BTreeMap<SiteOnLine, Arc<SiteHealth>>>,
+    /// A copy of all sites, shared by the services that run at every site.
+    all_sites: OnceLock<Vec<Site>>,
     holds_until_ms: AtomicU64,
 }
 
@@ -43,6 +46,7 @@ impl<'a> SnapshotHealth<'a> {
             addresses,
             now_ms,
             sites: Mutex::default(),
+            all_sites: OnceLock::new(),
             holds_until_ms: u64::MAX.into(),
         }
     }
@@ -54,6 +58,14 @@ impl<'a> SnapshotHealth<'a> {
 
     fn changes_at(&self, at_ms: u64) {
         self.holds_until_ms.fetch_min(at_ms, Ordering::Relaxed);
+    }
+
+    /// [`SteeringSnapshot::sites_of`] a service, in the form that line assignment takes.
+    pub fn sites_of(&self, service: &Service) -> Cow<'_, [Site]> {
+        match service.own_sites() {
+            Some(_) => self.snapshot.sites_of(service).into_iter().cloned().collect(),
+            None => Cow::Borrowed(self.all_sites.get_or_init(|| self.snapshot.all_sites())),
+        }
     }
 
     /// The health of a site as a whole.
@@ -89,11 +101,7 @@ impl<'a> SnapshotHealth<'a> {
     /// For each service that runs at the site and has a health check there, the service's health at that site, once for
     /// each address family.
     pub fn of_services(&self, site: &Site) -> impl Iterator<Item = Health> {
-        let names = self.snapshot.checked.at(&site.code);
-        let services = names.filter_map(|name| Some(&self.snapshot.services.get(name)?.document));
-        let checked =
-            services.filter(|it| it.check_at(&site.code).is_some() && it.runs_at(&site.code));
-        checked.flat_map(move |service| {
+        self.snapshot.checked_services_at(&site.code).flat_map(move |service| {
             service.types.iter().map(move |it| self.health(service, site, it.family()))
         })
     }

@@ -17,21 +17,16 @@ use super::SnapshotHealth;
 
 impl SnapshotHealth<'_> {
     /// Decides which sites serve each ISP line of a service from now on.
-    pub fn assign(
-        &self,
-        service: &Service,
-        sites: &[Site],
-        before: &Owners,
-        advice: &Advice,
-    ) -> Owners {
-        assign_with(service, sites, &self.of_one_service(service), before, advice, self.now_ms)
+    pub fn assign(&self, service: &Service, before: &Owners, advice: &Advice) -> Owners {
+        let (sites, health) = (self.sites_of(service), self.of_one_service(service));
+        assign_with(service, &sites, &health, before, advice, self.now_ms)
     }
 
     /// Why no site serves a service, or some of its lines.
-    pub fn why_unserved(&self, service: &Service, sites: &[Site]) -> Option<Message> {
+    pub fn why_unserved(&self, service: &Service) -> Option<Message> {
         let (owners, nobody) = (self.snapshot.owners.get(service.name.as_str()), Owners::default());
         let owners = owners.map_or(&nobody, |stored| &stored.document);
-        why_unserved(service, owners, sites, &self.of_one_service(service))
+        why_unserved(service, owners, &self.sites_of(service), &self.of_one_service(service))
     }
 
     fn of_one_service(&self, service: &Service) -> ServiceHealth<'_> {

@@ -1,49 +1,63 @@
-//! An index from each site to the services that have a health check there. Without it, finding the state of every site
-//! would take a pass over all services for each site.
+//! An index from each site to the services that may run there. Without it, every question about one site would take a
+//! pass over all services.
 
 use imbl::OrdSet;
 use portolan_dns::SiteCode;
 use portolan_lines::Service;
 
-/// The names of the services that have a health check, by the sites at which they may run. Cheap to clone.
+/// A heading under which services are indexed.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Heading {
+    /// The services that run at every site, with or without a health check.
+    Everywhere { is_checked: bool },
+    /// The services that name a site, with or without a health check.
+    Site { code: SiteCode, is_checked: bool },
+    /// The services that point to a database or follow one, which can be at any site.
+    Database,
+}
+
+/// The names of the services, by the sites at which they may run. Cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct CheckedServices {
-    /// Pairs of a site and a service's name. The site is `None` for a service that runs at every site.
-    pairs: OrdSet<(Option<SiteCode>, String)>,
-}
+pub(super) struct ServicesBySite(OrdSet<(Heading, String)>);
 
-impl CheckedServices {
-    /// Updates the index after the service `name` has changed. `None` means that the service does not exist.
-    pub(super) fn replace(
-        &mut self,
-        name: &str,
-        before: Option<&Service>,
-        after: Option<&Service>,
-    ) {
-        for site in before.map(sites_of).unwrap_or_default() {
-            self.pairs.remove(&(site, name.to_owned()));
-        }
-        for site in after.map(sites_of).unwrap_or_default() {
-            self.pairs.insert((site, name.to_owned()));
+impl ServicesBySite {
+    pub(super) fn insert(&mut self, name: &str, service: &Service) {
+        self.0.extend(headings(service).into_iter().map(|it| (it, name.to_owned())));
+    }
+
+    pub(super) fn remove(&mut self, name: &str, service: &Service) {
+        for heading in headings(service) {
+            self.0.remove(&(heading, name.to_owned()));
         }
     }
 
-    /// The names of the checked services that run at every site, or that name this site.
-    pub(super) fn at(&self, code: &SiteCode) -> impl Iterator<Item = &str> {
-        [None, Some(code.clone())].into_iter().flat_map(|site| {
-            let from = self.pairs.range((site.clone(), String::new())..);
-            from.take_while(move |pair| pair.0 == site).map(|pair| pair.1.as_str())
-        })
+    /// The services that run at every site or name this one, and that have a health check or have none.
+    pub(super) fn at(&self, code: &SiteCode, is_checked: bool) -> impl Iterator<Item = &str> {
+        let named = Heading::Site { code: code.clone(), is_checked };
+        self.under(Heading::Everywhere { is_checked }).chain(self.under(named))
+    }
+
+    /// The services that point to a database or follow one.
+    pub(super) fn of_databases(&self) -> impl Iterator<Item = &str> {
+        self.under(Heading::Database)
+    }
+
+    fn under(&self, heading: Heading) -> impl Iterator<Item = &str> {
+        let from = self.0.range((heading.clone(), String::new())..);
+        from.take_while(move |entry| entry.0 == heading).map(|entry| entry.1.as_str())
     }
 }
 
-/// The sites under which a service is indexed.
-fn sites_of(service: &Service) -> Vec<Option<SiteCode>> {
-    match service.check {
-        None => Vec::new(),
-        Some(_) if service.runs_everywhere() => vec![None],
-        Some(_) => service.named_sites().map(|(_, code)| Some(code.clone())).collect(),
-    }
+fn headings(service: &Service) -> Vec<Heading> {
+    let is_checked = service.check.is_some();
+    let of_site = |code: &SiteCode| Heading::Site { code: code.clone(), is_checked };
+    let mut headings = match service.own_sites() {
+        Some(codes) => codes.into_iter().map(of_site).collect(),
+        None => vec![Heading::Everywhere { is_checked }],
+    };
+    let needs_database = service.target.is_of_nodes() || service.followed().is_some();
+    headings.extend(needs_database.then_some(Heading::Database));
+    headings
 }
 
 #[cfg(test)]
@@ -61,19 +75,21 @@ mod tests {
 
     #[test]
     fn a_service_is_found_at_its_current_sites_only() {
-        let mut index = CheckedServices::default();
-        let at = |index: &CheckedServices, code: &str| {
-            Vec::from_iter(index.at(&SiteCode::parse(code).unwrap())).join(" ")
+        let mut index = ServicesBySite::default();
+        let at = |index: &ServicesBySite, code: &str, is_checked| {
+            Vec::from_iter(index.at(&SiteCode::parse(code).unwrap(), is_checked)).join(" ")
         };
         let [everywhere, first, moved] =
             [json!("all"), json!(["east", "west"]), json!(["west", "north"])].map(service);
-        index.replace("any", None, Some(&everywhere));
-        index.replace("shop", None, Some(&first));
-        index.replace("unchecked", None, Some(&Service { check: None, ..first.clone() }));
-        assert_eq!([at(&index, "east"), at(&index, "north")], ["any shop", "any"]);
+        index.insert("any", &everywhere);
+        index.insert("shop", &first);
+        index.insert("unchecked", &Service { check: None, ..first.clone() });
+        assert_eq!(["east", "north"].map(|it| at(&index, it, true)), ["any shop", "any"]);
+        assert_eq!(["east", "north"].map(|it| at(&index, it, false)), ["unchecked", ""]);
 
-        index.replace("shop", Some(&first), Some(&moved));
-        index.replace("any", Some(&everywhere), None);
-        assert_eq!(["east", "west", "north"].map(|it| at(&index, it)), ["", "shop", "shop"]);
+        index.remove("shop", &first);
+        index.insert("shop", &moved);
+        index.remove("any", &everywhere);
+        assert_eq!(["east", "west", "north"].map(|it| at(&index, it, true)), ["", "shop", "shop"]);
     }
 }

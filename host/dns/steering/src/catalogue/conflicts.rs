@@ -41,12 +41,14 @@ pub(super) fn may_write(service: &Service, rtype: &RecordType) -> bool {
     rtype.is("CNAME") || types.any(|it| RecordType::of_family(it.family()) == *rtype)
 }
 
-/// Checks that a service has no conflict with the sites that are given by a host name instead of addresses.
+/// Checks that a service has no conflict with the sites that are given by a host name instead of addresses. `own` are
+/// the service's sites.
 pub(super) async fn check_hosts_of(
     store: &SteeringStore,
     service: &Service,
+    own: &[Site],
 ) -> Result<(), SteeringError> {
-    if store.load_sites_of(service, Stale).await?.iter().all(|site| site.host.is_none()) {
+    if own.iter().all(|site| site.host.is_none()) {
         return Ok(());
     }
     let (sites, snapshot) = (sites(store).await?, store.snapshot());

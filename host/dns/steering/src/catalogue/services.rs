@@ -16,7 +16,7 @@ use portolan_dns::{
     AttributeValue, Desired, DnsProvider as _, Family, LineCode, RecordKey, RecordType,
     RecordValue, ServiceName, SetId, SiteCode,
 };
-use portolan_lines::Service;
+use portolan_lines::{Service, Site};
 use portolan_plugins::Adopter;
 use portolan_steering_store::{
     DesiredSets, EventKind, NameDocument as _, NameWrite, OwnedSets, Scope, ServicesAt,
@@ -295,8 +295,9 @@ impl Services {
         service: &Service,
         before: Option<&Service>,
     ) -> Result<(), SteeringError> {
-        self.check_sites(service, before).await?;
-        check_hosts_of(&self.store, service).await?;
+        let sites = self.store.load_sites_of(service, Linearizable).await?;
+        check_sites(service, before, &sites)?;
+        check_hosts_of(&self.store, service, &sites).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
         check_level(
             &self.store.member,
@@ -340,32 +341,6 @@ impl Services {
             check_lines(&self.connections, field, &lines - &named, zones).await?;
         }
         self.policies.check(service, before).await
-    }
-
-    /// Checks that the sites newly added to the service exist. Sites that were already in `before` are not checked: one
-    /// may have been deleted, which must not block other changes.
-    async fn check_sites(
-        &self,
-        service: &Service,
-        before: Option<&Service>,
-    ) -> Result<(), SteeringError> {
-        if service.named_sites().next().is_none() {
-            return Ok(());
-        }
-        let sites = self.store.load_sites_of(service, Linearizable).await?;
-        let known: BTreeSet<_> = sites.iter().map(|site| &site.code).collect();
-        let named = |code: &SiteCode| before.is_some_and(|before| before.names(code));
-        let mut codes = service.named_sites();
-        match codes.find(|(_, code)| !known.contains(code) && !named(code)) {
-            Some((field, unknown)) => Err(SteeringError::invalid(
-                field,
-                message!(
-                    "dns-no-site-code-create-first",
-                    "no site has the code {unknown}; create it first"
-                ),
-            )),
-            None => Ok(()),
-        }
     }
 
     /// Checks that a provider serves the zone, and that no operator-defined record or other service conflicts with the
@@ -462,6 +437,27 @@ impl Services {
             Some(_) => txn,
             None => txn.put(Space::Steering, key, encode(&ZoneServices::default())),
         })
+    }
+}
+
+/// Checks that the sites newly added to the service are among the stored `sites`. Sites that were already in `before`
+/// are not checked: one may have been deleted, which must not block other changes.
+fn check_sites(
+    service: &Service,
+    before: Option<&Service>,
+    sites: &[Site],
+) -> Result<(), SteeringError> {
+    let known: BTreeSet<_> = sites.iter().map(|site| &site.code).collect();
+    let named = |code: &SiteCode| before.is_some_and(|before| before.names(code));
+    match service.named_sites().find(|(_, code)| !known.contains(code) && !named(code)) {
+        Some((field, unknown)) => Err(SteeringError::invalid(
+            field,
+            message!(
+                "dns-no-site-code-create-first",
+                "no site has the code {unknown}; create it first"
+            ),
+        )),
+        None => Ok(()),
     }
 }
 

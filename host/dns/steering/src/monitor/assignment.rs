@@ -57,7 +57,6 @@ pub(crate) fn changed_owners(
     leaves_out: bool,
 ) -> Writes {
     let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
-    let sites = snapshot.all_sites();
     let nobody = Owners::default();
     let (mut decided, mut decision, mut news) = (None, Decision::default(), Vec::new());
     for (name, service) in &snapshot.services {
@@ -74,11 +73,9 @@ pub(crate) fn changed_owners(
                 && service.is_steered_like(other)
                 && snapshot.patience_s(service) == snapshot.patience_s(other)
         }) {
-            let own = snapshot.own_sites(service);
-            let sites = own.as_ref().unwrap_or(&sites);
-            let mut after = health_view.assign(service, sites, before, advices.of(name));
+            let mut after = health_view.assign(service, before, advices.of(name));
             if let Some(foreseen) = foreseen.filter(|_| after != *before) {
-                let foreseen = foreseen.assign(service, sites, before, advices.of(name));
+                let foreseen = foreseen.assign(service, before, advices.of(name));
                 writes.is_postponed |= postpone(before, &mut after, &foreseen);
             }
             if !leaves_out {

@@ -64,11 +64,11 @@ impl HealthMonitor {
         let mut members = MemberViews::default();
         members.poll(self).await;
         let mut views = Vec::new();
-        for (id, (target, purposes)) in self.store.snapshot().purposes() {
-            let votes = members.checking().map(|(member, view)| vote(member, view, &id));
+        for (id, (target, purposes)) in self.store.snapshot().purposes().iter() {
+            let votes = members.checking().map(|(member, view)| vote(member, view, id));
             views.push(CheckView {
                 target: target.to_message(),
-                purposes,
+                purposes: purposes.clone(),
                 members: votes.collect(),
             });
         }

@@ -9,7 +9,7 @@ use futures_util::future::join;
 use portolan_consensus::{Feature, Space, Txn, Worker};
 use portolan_dns::{LineCode, SiteCode};
 use portolan_lines::SiteState;
-use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::targets::Targets;
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
 use portolan_types::{Message, Revision, now_ms};
 use tokio::time::{sleep, timeout};
@@ -40,7 +40,7 @@ struct AssignmentCache {
     /// Whether the up/down verdicts stored in `snapshot` agree with the health check results in `members`. If so, no
     /// verdict has to be rewritten.
     is_settled: bool,
-    targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
+    targets: Arc<Targets>,
     /// How long each of the `targets` may be unresponsive before it counts as down. Computed only when a target first
     /// stops answering.
     patience: Option<Patience>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_health::{Check, ProbeFailure, Probed, Prober, TargetState};
-use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::targets::{Target, TargetId, Targets};
 use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
 use portolan_types::{Message, ToMessage as _, now_ms};
@@ -33,6 +33,14 @@ const TURNED: &str = "steering/turned";
 pub(crate) const OWN_LINE: &str = "steering/line";
 /// The topic of a ping, which every live member answers.
 const HERE: &str = "steering/here";
+/// How many new targets get their first probe in one millisecond. Thousands of probes at once would overflow the queues
+/// of a server that has many of the addresses.
+const STARTS_PER_MS: u64 = 10;
+/// The first probes are spread over at most this many milliseconds, because new names wait for their results.
+const STARTS_WITHIN_MS: u64 = 1_000;
+/// After updating its list of targets, a member rests for this many times the duration of the update. Each update
+/// passes over all targets, so a stream of changes would otherwise take a whole core.
+const REST: u32 = 3;
 
 /// The running probe tasks, one for each target.
 #[derive(Default)]
@@ -133,10 +141,15 @@ impl HealthMonitor {
 
     /// Why this member cannot run a service's health check at one of the service's sites. Reported only while the group
     /// has not decided whether that check's target is up or down.
-    pub fn obstacle_of(&self, service: &Service, sites: &[Site]) -> Option<Message> {
+    pub fn obstacle_of(&self, service: &Service) -> Option<Message> {
         service.check.as_ref()?;
-        let mut own = sites.iter().filter(|it| service.runs_at(&it.code));
-        own.find_map(|site| self.obstacle(site, Some(service)))
+        let snapshot = self.store.snapshot();
+        snapshot.sites_of(service).into_iter().find_map(|site| self.obstacle(site, Some(service)))
+    }
+
+    /// Whether this member has recently abstained on a silent target, because it was too busy to follow the probe.
+    pub fn is_overloaded(&self) -> bool {
+        self.prober.is_overloaded()
     }
 
     /// This member's last scheduled result for a target: `Ok` with the time it was last up, or `Err` with why it is
@@ -158,11 +171,13 @@ impl HealthMonitor {
         loop {
             let snapshot = Arc::clone(&snapshots.borrow_and_update());
             if !snapshot.has_same_targets(&seen) {
+                let began = Instant::now();
                 if let Some(vantage) = &self.vantage {
                     vantage.follow(&snapshot, self.store.member.id());
                 }
-                self.start_and_end_tasks(snapshot.purposes(), &mut watches);
+                self.start_and_end_tasks(&snapshot.purposes(), &mut watches);
                 seen = (*snapshot).clone();
+                sleep(began.elapsed() * REST).await;
             }
             if snapshots.changed().await.is_err() {
                 return;
@@ -170,11 +185,7 @@ impl HealthMonitor {
         }
     }
 
-    fn start_and_end_tasks(
-        self: &Arc<Self>,
-        targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
-        watches: &mut Watches,
-    ) {
+    fn start_and_end_tasks(self: &Arc<Self>, targets: &Targets, watches: &mut Watches) {
         watches.ends.retain(|id, end| {
             let stays = targets.contains_key(id);
             if !stays {
@@ -185,25 +196,24 @@ impl HealthMonitor {
         });
         while watches.tasks.try_join_next().is_some() {}
         let before = std::mem::take(&mut watches.failures);
-        for (id, (target, mut purposes)) in targets {
-            let failures = match &target {
+        let mut started = 0;
+        for (id, (target, purposes)) in targets {
+            let failures = match target {
                 Target::Server { address, check } => {
-                    let site = (purposes.swap_remove(0), address.is_ipv4(), Check::clone(check));
+                    let site = (purposes[0].clone(), address.is_ipv4(), Check::clone(check));
                     let known = before.get(&site).cloned().unwrap_or_default();
                     watches.failures.entry(site).or_insert(known).clone()
                 }
                 Target::Member(_) => Failures::default(),
             };
-            watches.ends.entry(id.clone()).or_insert_with(|| {
-                let end = CancellationToken::new();
-                watches.tasks.spawn(Arc::clone(self).keep_probing(
-                    id,
-                    target,
-                    failures,
-                    end.clone(),
-                ));
-                end
-            });
+            if !watches.ends.contains_key(id) {
+                let (monitor, end) = (Arc::clone(self), CancellationToken::new());
+                watches.ends.insert(id.clone(), end.clone());
+                let delay = Duration::from_millis(started / STARTS_PER_MS % STARTS_WITHIN_MS);
+                started += 1;
+                let (id, target) = (id.clone(), target.clone());
+                watches.tasks.spawn(monitor.keep_probing(id, target, failures, delay, end));
+            }
         }
     }
 
@@ -212,8 +222,12 @@ impl HealthMonitor {
         id: TargetId,
         target: Target,
         of_site: Failures,
+        delay: Duration,
         end: CancellationToken,
     ) {
+        if !delay.is_zero() && end.run_until_cancelled(sleep(delay)).await.is_none() {
+            return;
+        }
         let (watch, vantage) = (TargetWatch::new(&id, &target, now_ms()), self.vantage.as_ref());
         let probing = ProbeLoop { watch, of_site, observations: &self.observations, vantage };
         probing.run(&*self, &end).await;

@@ -2,10 +2,10 @@
 //! evaluation on modified copies of the members' check results. Does no I/O.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use portolan_health::{Check, Elsewhere, LineVote, Pace, Tally, TargetState};
-use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::targets::{self, Target, TargetId, Targets};
 use portolan_lines::{Service, Site, uplinks};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot};
 use portolan_types::{MemberId, Message};
@@ -18,8 +18,6 @@ use crate::monitor::peers::ANSWER_WITHIN;
 use crate::monitor::reports::{MemberReport, MemberReports};
 use crate::monitor::vantage::Vantage;
 use crate::monitor::verdicts::changed_verdicts;
-
-type Targets = BTreeMap<TargetId, (Target, Vec<Message>)>;
 
 /// A hypothetical death of a site.
 pub struct SiteLoss<'a> {
@@ -100,10 +98,12 @@ impl SiteLoss<'_> {
         // the members lost with the site also vote on other targets. Their votes may matter if one of them probes from
         // an ISP line. They may also matter if any member already sees a target as down. In both cases, re-evaluate all
         // targets.
-        let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
-        let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
-        let all = concerns_all.then(|| before.purposes());
-        let judged = all.as_ref().unwrap_or(&dead);
+        let all = before.purposes();
+        let sees_down = |member: &MemberReport| {
+            let mut seen = all.keys().filter_map(|id| member.view.observations.get(id));
+            seen.any(|it| it.state == TargetState::Down)
+        };
+        let judged = if loses_observer || reports.0.iter().any(sees_down) { &*all } else { &dead };
         let undetected = loses_observer.then(|| self.without_observers(before, &reports, judged));
         reports.0.iter_mut().for_each(|it| self.see_down(it, &dead));
         reports.0.retain(|it| self.has_quorum || it.view.has_answered);

@@ -70,7 +70,7 @@ impl SiteChecks {
     pub(crate) fn of(snapshot: &SteeringSnapshot) -> Self {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document).map(|site| {
-            let services = snapshot.services.values().map(|it| Some(&it.document));
+            let services = snapshot.checked_services_at(&site.code).map(Some);
             let subjects = services.chain([None]);
             let checks = subjects.flat_map(|service| checks_at(site, service, &addresses));
             (site.code.clone(), checks.map(|it| (it.id(), it)).collect())

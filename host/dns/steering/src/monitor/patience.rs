@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use portolan_health::{LineVote, TargetState, Votes};
 use portolan_lines::targets::{self, Target, TargetId};
-use portolan_lines::{Owners, Service};
+use portolan_lines::{Owners, Service, Site};
 use portolan_steering_store::SteeringSnapshot;
 use portolan_types::Message;
 
@@ -28,12 +28,13 @@ impl Patience {
         }
         let (mut all, addresses) = (Self(HashMap::new()), snapshot.addresses());
         for (seconds, services) in alike {
-            let is_everywhere = services.iter().any(|it| it.runs_everywhere());
-            let used = BTreeSet::from_iter(services.iter().flat_map(|service| {
-                service.named_sites().map(|(_, code)| code).filter(|code| service.runs_at(code))
-            }));
-            let sites = snapshot.sites.values().map(|it| &it.document);
-            let sites = Vec::from_iter(sites.filter(|it| is_everywhere || used.contains(&it.code)));
+            let used = services.iter().try_fold(BTreeSet::new(), |mut used, service| {
+                used.extend(service.own_sites()?.into_iter().filter(|code| service.runs_at(code)));
+                Some(used)
+            });
+            let is_used = |site: &&Site| used.as_ref().is_none_or(|it| it.contains(&site.code));
+            let sites =
+                Vec::from_iter(snapshot.sites.values().map(|it| &it.document).filter(is_used));
             for id in targets::all(&sites, services.into_iter(), &addresses).into_keys() {
                 all.0.entry(id).or_default().insert(seconds);
             }

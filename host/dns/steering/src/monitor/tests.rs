@@ -51,8 +51,7 @@ pub(crate) fn snapshot() -> SteeringSnapshot {
 }
 
 pub(crate) fn id_of(snapshot: &SteeringSnapshot, target: &str) -> TargetId {
-    let mut all = snapshot.purposes().into_iter();
-    all.find(|(_, it)| it.0.to_string() == target).unwrap().0
+    snapshot.purposes().iter().find(|(_, it)| it.0.to_string() == target).unwrap().0.clone()
 }
 
 fn line(code: &str) -> LineCode {
@@ -81,7 +80,7 @@ impl Leader {
     /// whose description ends with `at`. The leader's decision runs a second later.
     fn sees(&mut self, code: &str, at: &str, vote: LineVote, latency_ms: u32) -> usize {
         let is_up = vote == LineVote::Up;
-        for (id, (target, _)) in self.snapshot.purposes() {
+        for (id, (target, _)) in (*self.snapshot.purposes()).clone() {
             let seen = TargetObservation {
                 silent_s: None,
                 is_missed: false,
@@ -252,7 +251,7 @@ fn known_troubles_last_until_a_verdict_changes_or_is_overdue() {
             known.of(snapshot, began_ms + after_ms).iter().map(|it| it.kind.name().to_owned()),
         )
     };
-    let ids = Vec::from_iter(snapshot.purposes().into_keys());
+    let ids = Vec::from_iter(snapshot.purposes().keys().cloned());
     let store = |snapshot: &mut SteeringSnapshot, verdict: Option<Verdict>| {
         for id in &ids {
             put(snapshot, &keys::verdict(&id.0), verdict.as_ref().map(encode));

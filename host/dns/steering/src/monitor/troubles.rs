@@ -20,9 +20,8 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
-    let sites = snapshot.all_sites();
-    let in_service: Vec<&Site> =
-        sites.iter().filter(|it| !health_view.is_evacuated(&it.code)).collect();
+    let sites = snapshot.sites.values().map(|it| &it.document);
+    let in_service: Vec<&Site> = sites.filter(|it| !health_view.is_evacuated(&it.code)).collect();
     for site in &in_service {
         let code = &site.code;
         if health_view.site(site) == Health::Down {
@@ -43,19 +42,24 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             add(TroubleKind::SiteDown, subject, message, since_ms);
         }
     }
-    // Return early if every health check target is up, because building the list of all targets is slow.
     if snapshot.verdicts.values().all(|it| it.document.up) {
         return open;
     }
     // A service may be down at several addresses of a site, which is reported as one problem.
     let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
-    let services = snapshot.services.values().map(|it| &it.document);
-    for (id, (target, purposes)) in targets::all(&in_service, services, addresses) {
-        // Skip the site's own check, whose failure is already reported as a problem of its own.
-        let services = purposes.into_iter().filter(|it| it.id() != Some("line-site"));
-        if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
-            for service in services {
-                let (targets, since_ms) = down.entry(service).or_insert((Vec::new(), u64::MAX));
+    let targets = match snapshot.evacuated() {
+        None => snapshot.purposes(),
+        Some(_) => {
+            let services = snapshot.services.values().map(|it| &it.document);
+            Arc::new(targets::all(&in_service, services, addresses))
+        }
+    };
+    for (id, (target, purposes)) in targets.iter() {
+        if let Some(verdict) = snapshot.verdict(id).filter(|verdict| !verdict.up) {
+            // Skip the site's own check, whose failure is already reported as a problem of its own.
+            for service in purposes.iter().filter(|it| it.id() != Some("line-site")) {
+                let (targets, since_ms) =
+                    down.entry(service.clone()).or_insert((Vec::new(), u64::MAX));
                 targets.push(target.to_message());
                 *since_ms = verdict.since_ms.min(*since_ms);
             }
@@ -106,14 +110,12 @@ impl KnownTroubles {
 
 fn site_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let (snapshot, now_ms) = (health_view.snapshot, health_view.now_ms);
-    let (sites, mut open) = (snapshot.all_sites(), site_outages(health_view));
+    let mut open = site_outages(health_view);
     let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
     for (name, stored) in &snapshot.services {
-        let own = snapshot.own_sites(&stored.document);
-        let sites = own.as_ref().unwrap_or(&sites);
-        if let Some(reason) = health_view.why_unserved(&stored.document, sites) {
+        if let Some(reason) = health_view.why_unserved(&stored.document) {
             let message = message!("dns-the-service", "the service {name}: {reason}");
             add(TroubleKind::ServiceUnserved, Message::verbatim(name.clone()), message, now_ms);
         }

@@ -18,6 +18,9 @@ use tokio::time::Instant;
 /// When a probe is overdue, this many other targets are probed at once to test this member's own uplink. One is not
 /// enough, because that target may be unreachable too.
 const CALLED: usize = 3;
+/// How many reachable targets of a group are considered as references. Target ids are digests, so the first ones are a
+/// random sample. A pass over thousands of targets for each failed probe would overload the member in an outage.
+const SAMPLED: usize = 64;
 
 /// A group of health check targets whose results are compared to rule out a local network fault. If this member reaches
 /// one of them, its own uplink is not why another fails.
@@ -46,9 +49,12 @@ impl Known {
     /// the same IP family count, because an uplink can lose IPv6 alone.
     fn reached_peers(&self, id: &TargetId) -> impl Iterator<Item = (&TargetId, Instant)> {
         self.judged.get(id).into_iter().flat_map(move |(own, groups)| {
-            let peers = groups.iter().flat_map(|index| &self.groups[*index]);
-            let others = peers.filter(move |(_, it)| *it != own && it.is_ipv4() == own.is_ipv4());
-            others.filter_map(|(id, _)| Some((id, *self.reached.get(id)?)))
+            groups.iter().flat_map(move |index| {
+                let peers = self.groups[*index].iter();
+                let others =
+                    peers.filter(move |(_, it)| *it != own && it.is_ipv4() == own.is_ipv4());
+                others.filter_map(|(id, _)| Some((id, *self.reached.get(id)?))).take(SAMPLED)
+            })
         })
     }
 }
@@ -65,7 +71,8 @@ impl Vantage {
     pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document);
-        let remote: Vec<&Site> = sites.filter(|site| site.member != Some(own)).collect();
+        let is_remote = |site: &&Site| site.member != Some(own);
+        let remote: Vec<&Site> = sites.filter(is_remote).collect();
         let checked = |sites: &[&Site], service: Option<&Service>| -> Peers {
             let targets = sites.iter().flat_map(|site| checks_at(site, service, &addresses));
             let servers = targets.filter_map(|target| match target {
@@ -76,7 +83,11 @@ impl Vantage {
         };
         let services = || snapshot.services.values().map(|it| &it.document);
         // Collect the groups of targets in a set to remove duplicates, because many services have the same targets.
-        let groups: BTreeSet<Peers> = services().map(|it| checked(&remote, Some(it))).collect();
+        let groups = BTreeSet::from_iter(services().map(|service| {
+            let mut sites = snapshot.sites_of(service);
+            sites.retain(is_remote);
+            checked(&sites, Some(service))
+        }));
         let (mut groups, of_sites) = (Vec::from_iter(groups), checked(&remote, None));
         let mut judged: HashMap<TargetId, (IpAddr, Vec<usize>)> = HashMap::new();
         for (index, group) in groups.iter().chain([&of_sites]).enumerate() {

@@ -104,12 +104,12 @@ impl Adviser {
         let steered = BTreeMap::from_iter(services.filter(|it| it.1.policy.is_some()));
         self.collect(|name| steered.contains_key(name));
         if !steered.is_empty() {
-            let (sites, addresses) = (stored.all_sites(), stored.addresses());
+            let addresses = stored.addresses();
             let health = SnapshotHealth::new(stored, &addresses, now_ms());
             for (name, service) in steered {
                 let is_running = self.services.get(name).is_some_and(|it| it.running.is_some());
                 if let Some(policy) = service.policy.as_ref().filter(|_| !is_running) {
-                    self.ask(name, policy, Input::new(service, &sites, &health));
+                    self.ask(name, policy, Input::new(service, &health));
                     tokio::task::yield_now().await;
                 }
             }

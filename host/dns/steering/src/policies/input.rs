@@ -27,13 +27,15 @@ pub(crate) struct Input {
 
 /// Builds the input for a service's steering policy plugin from the present state of the sites and their health.
 pub(crate) fn present(stored: &SteeringSnapshot, service: &str) -> Option<Input> {
-    let (service, addresses) = (&stored.services.get(service)?.document, stored.addresses());
+    let service = &stored.services.get(service)?.document;
+    let addresses = stored.addresses_at(stored.sites_of(service));
     let health = SnapshotHealth::new(stored, &addresses, now_ms());
-    Some(Input::new(service, &stored.all_sites(), &health))
+    Some(Input::new(service, &health))
 }
 
 impl Input {
-    pub(crate) fn new(service: &Service, sites: &[Site], health: &SnapshotHealth<'_>) -> Self {
+    pub(crate) fn new(service: &Service, health: &SnapshotHealth<'_>) -> Self {
+        let sites = &*health.sites_of(service);
         let (name, nobody) = (service.name.as_str(), Owners::default());
         let owners = health.snapshot.owners.get(name);
         let owners = owners.map_or(&nobody, |stored| &stored.document);

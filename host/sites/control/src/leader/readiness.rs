@@ -1,5 +1,7 @@
 //! Periodically evaluates whether each site could be lost without an outage.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
@@ -11,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::forecaster::loss_of;
 use crate::sites::Sites;
-use crate::store::{READINESS, StoredReadiness};
+use crate::store::{READINESS, StoredReadiness, by_site};
 
 /// The pause before a new leader first evaluates whether each site could be lost safely. It is short, because the death
 /// of a site may have caused the election.
@@ -21,7 +23,11 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// `LONGEST_PAUSE`.
 const REST: u32 = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-const KEPT_RISKS: usize = 10;
+/// An evaluation may take this much processor time without a rest. After that, it rests after each site for `REST` times
+/// as long as it has worked, so that health checks keep their share of the processor.
+const BURST: Duration = Duration::from_secs(1);
+/// How many risks are stored for one site, and for all sites together. One document holds them all.
+const KEPT_RISKS: (usize, usize) = (10, 1_000);
 
 pub(super) async fn run(sites: &Sites, worker: Worker) {
     let (mut pause, mut last) = (FIRST_PAUSE, Vec::new());
@@ -48,10 +54,12 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
 async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<bool, SitesError> {
     let found = evaluate(sites).await?;
     let (read, before) = sites.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
+    let [stored, earlier] = [&before.sites, &*last].map(|it| by_site(it));
     let settled = found.iter().filter_map(|now| {
+        let site = now.site.to_ascii_lowercase();
         let [stored, last] =
-            [&before.sites, &*last].map(|all| all.iter().find(|it| it.site == now.site));
-        settle(stored, last, now)
+            [&stored, &earlier].map(|it| it.get(&site).filter(|it| it.site == now.site));
+        settle(stored.copied(), last.copied(), now)
     });
     let after = StoredReadiness { sites: settled.collect() };
     *last = found;
@@ -64,19 +72,52 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<bool, SitesE
 /// Forecasts the loss of each site. Returns nothing while there is only one site or a site is evacuated, because a lack
 /// of redundancy is expected then.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
-    sites.forecaster.locate().await?;
-    let (all, (_, state)) = (sites.forecaster.sites().await?, sites.store.state(Stale).await?);
-    let mut found = Vec::new();
+    let forecaster = &sites.forecaster;
+    forecaster.locate().await?;
+    let (all, (_, state)) = (forecaster.sites().await?, sites.store.state(Stale).await?);
+    let (mut found, mut worked) = (Vec::new(), Duration::ZERO);
     if all.len() < 2 || state.evacuation.is_some() {
         return Ok(found);
     }
+    let layout = forecaster.layout().await?;
     for site in all {
-        let mut risks = sites.forecaster.one(&loss_of(&site.name), Effort::Routine).await?.risks;
+        let loss = loss_of(&site.name);
+        let (forecast, work) = with_work(forecaster.within(&layout, &loss, Effort::Routine)).await;
+        let mut risks = forecast?.risks;
         let count = risks.len();
-        risks.truncate(KEPT_RISKS);
+        risks.truncate(KEPT_RISKS.0);
         found.push(Readiness { site: site.name, count, risks, since_ms: now_ms() });
+        worked += work;
+        match worked > BURST {
+            true => sleep(work * REST).await,
+            false => tokio::task::yield_now().await,
+        }
     }
+    share_risks(&mut found);
     Ok(found)
+}
+
+/// Runs a future, and measures for how long it has computed rather than waited.
+async fn with_work<T>(future: impl Future<Output = T>) -> (T, Duration) {
+    let (mut future, mut work) = (pin!(future), Duration::ZERO);
+    let output = poll_fn(|context| {
+        let began = Instant::now();
+        let polled = future.as_mut().poll(context);
+        work += began.elapsed();
+        polled
+    })
+    .await;
+    (output, work)
+}
+
+/// Shortens the lists of risks until all of them fit into the stored document. Each site keeps its count.
+fn share_risks(sites: &mut [Readiness]) {
+    let (at_risk, mut room) = (sites.iter().filter(|it| it.count > 0).count(), KEPT_RISKS.1);
+    let share = (room / at_risk.max(1)).max(1);
+    for site in sites {
+        site.risks.truncate(share.min(room));
+        room -= site.risks.len();
+    }
 }
 
 /// Decides which readiness to store for a site. Readiness says whether the site could be lost without an outage. A safe
@@ -97,5 +138,25 @@ fn settle(
         }
         _ if now.count > 0 && last.is_none_or(|it| it.count == 0) => None,
         _ => Some(now.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_site_model::{Risk, RiskKind};
+
+    use super::*;
+
+    #[test]
+    fn the_sites_at_risk_share_the_room_for_risks() {
+        let kept = |sites: usize| {
+            let risks = vec![Risk::new(RiskKind::Quota, "store", "full"); KEPT_RISKS.0];
+            let site = Readiness { site: "a".into(), count: 12, risks, since_ms: 0 };
+            let mut all = vec![site; sites];
+            share_risks(&mut all);
+            assert!(all.iter().all(|it| it.count == 12));
+            [&all[0], &all[sites - 1]].map(|it| it.risks.len())
+        };
+        assert_eq!([100, 500, 1_000, 1_001].map(kept), [[10, 10], [2, 2], [1, 1], [1, 0]]);
     }
 }

@@ -118,14 +118,14 @@ fn first_unsettled<'a>(
     snapshot: &'a SteeringSnapshot,
     site: &str,
 ) -> Option<&'a Service> {
-    let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+    let addresses = snapshot.addresses();
     let (health, advices) =
         (SnapshotHealth::new(snapshot, &addresses, now_ms()), steering.policies.advices());
     // Search the services in reverse order. DNS steering stores each service's new sites one service after another, so
     // the last services finish moving last.
     snapshot.owners.iter().rev().find_map(|(name, before)| {
         let service = &snapshot.services.get(name)?.document;
-        let after = health.assign(service, &sites, &before.document, advices.of(name));
+        let after = health.assign(service, &before.document, advices.of(name));
         let moved = moves(&before.document, &after);
         let mut codes = moved.iter().flat_map(|it| it.from.iter().chain(&it.to));
         codes

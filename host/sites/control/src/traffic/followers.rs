@@ -50,11 +50,10 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
             services.entry(cluster).or_default().push(service);
         }
     }
-    let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+    let addresses = snapshot.addresses();
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
-    let each = services
-        .into_iter()
-        .map(|(cluster, services)| (cluster, of_cluster(&services, &sites, &health)));
+    let each =
+        services.into_iter().map(|(cluster, services)| (cluster, of_cluster(&services, &health)));
     each.collect()
 }
 
@@ -69,10 +68,11 @@ struct Suitability {
     places: Reverse<usize>,
 }
 
-fn of_cluster(services: &[&Service], sites: &[Site], view: &SnapshotHealth<'_>) -> Followers {
+fn of_cluster(services: &[&Service], view: &SnapshotHealth<'_>) -> Followers {
     let mut suitable: BTreeMap<&str, Suitability> = BTreeMap::new();
     let mut is_down: BTreeMap<&str, bool> = BTreeMap::new();
-    for service in services {
+    let own_sites = Vec::from_iter(services.iter().map(|it| view.sites_of(it)));
+    for (service, sites) in services.iter().zip(&own_sites) {
         let mut alive = Vec::new();
         for site in sites.iter().filter(|it| service.is_regular(&it.code)) {
             let health = health_at(service, site, view);

@@ -72,6 +72,13 @@ impl TrafficForecaster {
             )];
             return Ok(TrafficForecast { risks, ..TrafficForecast::default() });
         }
+        let values = PlaceValues::of(&snapshot, &scenario.site);
+        // The loss of a site without members affects only the services at that site.
+        let is_local =
+            scenario.change == SiteChange::Loss && quorum.is_kept && quorum.lost.is_empty();
+        let lost = snapshot.site(&scenario.site).filter(|_| is_local);
+        let excerpt = lost.and_then(|it| snapshot.excerpt_around(it));
+        let (is_excerpt, snapshot) = (excerpt.is_some(), excerpt.unwrap_or(snapshot));
         let providers = Providers::load(steering, &snapshot).await?;
         let assumed = Assumptions {
             reports: steering.health.reports().await,
@@ -89,7 +96,8 @@ impl TrafficForecaster {
             without_lines: providers.zones_without_lines(),
             now_ms: now_ms(),
         };
-        let mut outcome = self.of_lines(assumed).await?;
+        let mut outcome =
+            if is_excerpt { assumed.outcome() } else { self.of_lines(assumed).await? };
         let mut published = BTreeSet::new();
         for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
             if service.target.is_of_nodes() && scenario.change != SiteChange::Drain {
@@ -99,7 +107,6 @@ impl TrafficForecaster {
             }
         }
         let (site, change) = (scenario.site.as_str(), scenario.change);
-        let values = PlaceValues::of(&snapshot, site);
         let lines = providers
             .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
             .await?;

@@ -1,10 +1,11 @@
 //! The sites of DNS steering, with the lines that they serve and the members at their addresses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use portolan_dns::{LineCode, SiteCode, ZoneName};
 use portolan_lines::{Intent, Site};
-use portolan_site_model::{AddressBook, ServedLine, TrafficSite, is_same_site};
+use portolan_site_model::{AddressBook, ServedLine, TrafficSite};
 use portolan_steering::{SteeringError, SteeringStore};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{MemberId, now_ms};
@@ -19,24 +20,16 @@ pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
         .collect()
 }
 
-/// The record values (addresses and host names) that point to one site, and those that point to the other sites.
+/// The record values (addresses and host names) that point to one site, and those that point to any site.
 pub(crate) struct PlaceValues {
     here: BTreeSet<String>,
-    elsewhere: BTreeSet<String>,
+    anywhere: Arc<HashSet<String>>,
 }
 
 impl PlaceValues {
     pub(crate) fn of(snapshot: &SteeringSnapshot, code: &str) -> Self {
-        let [mut here, mut elsewhere] = [(); 2].map(|()| BTreeSet::new());
-        for site in snapshot.sites.values().map(|it| &it.document) {
-            let values =
-                if is_same_site(site.code.as_str(), code) { &mut here } else { &mut elsewhere };
-            values.extend(
-                snapshot.addresses_at([site]).into_values().flatten().map(|it| it.to_string()),
-            );
-            values.extend(site.host.as_ref().map(|it| it.name.to_string()));
-        }
-        Self { here, elsewhere }
+        let here = snapshot.site(code).into_iter().flat_map(|it| snapshot.values_of(it));
+        Self { here: here.collect(), anywhere: snapshot.site_values() }
     }
 
     pub(crate) fn is_here(&self, value: &str) -> bool {
@@ -57,7 +50,7 @@ impl PlaceValues {
         let former = store.histories().former_answers(zone).await?;
         let until_ms = former.until_ms(|value, is_of_service| {
             self.is_here(value)
-                || is_of_service && !self.elsewhere.contains(value.trim_end_matches('.'))
+                || is_of_service && !self.anywhere.contains(value.trim_end_matches('.'))
         });
         Ok(until_ms.saturating_sub(now_ms()))
     }
@@ -109,9 +102,9 @@ pub(crate) fn all(
 
 /// Whether the health checks of the site with this name report it as down.
 pub(super) fn is_down(snapshot: &SteeringSnapshot, name: &str) -> bool {
-    let addresses = snapshot.addresses();
-    let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
-    let sites = snapshot.sites.values().map(|it| &it.document);
-    let mut named = sites.filter(|site| site.code.as_str().eq_ignore_ascii_case(name));
-    named.any(|site| health.site(site) == portolan_lines::Health::Down)
+    snapshot.site(name).is_some_and(|site| {
+        let addresses = snapshot.addresses_at([site]);
+        SnapshotHealth::new(snapshot, &addresses, now_ms()).site(site)
+            == portolan_lines::Health::Down
+    })
 }

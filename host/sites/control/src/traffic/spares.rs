@@ -121,10 +121,11 @@ pub(crate) async fn try_out(
     };
     let due = trials.iter().enumerate().filter(|(_, it)| is_due(it));
     let due = Vec::from_iter(due.take(CHECKS_AT_ONCE));
-    let all = &if due.is_empty() { BTreeMap::new() } else { snapshot.purposes() };
     let tried = due.into_iter().map(|(index, trial)| async move {
         let finding = match trial {
-            Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
+            Trial::Check(id) => {
+                run(steering, &snapshot.purposes().get(&TargetId(id.clone()))?.0).await
+            }
             Trial::Unchecked { address, like, .. } => {
                 let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
                 // This site has no health check, so run another site's check against its address. Report the result

@@ -22,7 +22,7 @@ impl ConditionSource for Dns<'_> {
     type View = Overview;
     type Error = SteeringError;
 
-    async fn conditions(&self, _: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
+    async fn conditions(&self, id: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let Self(steering, member) = self;
         let mut overview = steering.overview().await?;
         let served = served_zones(member).await.unwrap_or_default();
@@ -40,6 +40,7 @@ impl ConditionSource for Dns<'_> {
             warnings: nameless_checks(steering)
                 .into_iter()
                 .chain(watched_zones(steering))
+                .chain(overload(steering, id))
                 .collect(),
         };
         Ok((overview, conditions))
@@ -75,6 +76,16 @@ impl ConditionSource for Option<LinesView> {
         };
         Ok(((), conditions))
     }
+}
+
+fn overload(steering: &Steering, id: MemberId) -> Option<Message> {
+    steering.health.is_overloaded().then(|| {
+        message!(
+            "status-member-overloaded",
+            "member {id} is overloaded, so it does not vote on servers that seem silent; give it more processor time, or \
+             check less often"
+        )
+    })
 }
 
 fn watched_zones(steering: &Steering) -> Option<Message> {

@@ -42,7 +42,7 @@ pub(crate) fn troubles(status: &SitesStatus) -> impl Iterator<Item = Trouble> {
         .chain(status.failed_runs.iter().filter_map(failed_run))
         .chain(open.map(moving))
         .chain(evacuation.map(|it| evacuated(&it.site).since(it.since_ms)))
-        .chain(status.at_risk.iter().filter_map(at_risk))
+        .chain(status.at_risk.iter().map(at_risk))
         .chain(status.down_resources.iter().map(|it| of_resource(TroubleKind::ResourceDown, it)))
         .chain(
             status
@@ -65,9 +65,16 @@ fn failed_hooks((site, loss): &(String, LossRecord)) -> impl Iterator<Item = Tro
     })
 }
 
-fn at_risk(readiness: &Readiness) -> Option<Trouble> {
+fn at_risk(readiness: &Readiness) -> Trouble {
     let Readiness { site, count, .. } = readiness;
-    let risk = readiness.risks.first()?;
+    let trouble =
+        |text| Trouble::new(TroubleKind::SiteAtRisk, site, text).since(readiness.since_ms);
+    let Some(risk) = readiness.risks.first() else {
+        return trouble(message!(
+            "status-site-cannot-lost-see-check",
+            "site {site} cannot be lost safely; `portolan site check {site}` says why"
+        ));
+    };
     let first = match risk.message.contains(risk.subject.as_str()) {
         true => risk.message.clone(),
         false => message!("{subject}: {message}", subject = risk.subject, message = risk.message),
@@ -82,7 +89,7 @@ fn at_risk(readiness: &Readiness) -> Option<Trouble> {
             "site {site} cannot be lost safely; `portolan site check {site}` lists {count} risks, such as: {first}"
         ),
     };
-    Some(Trouble::new(TroubleKind::SiteAtRisk, site, text).since(readiness.since_ms))
+    trouble(text)
 }
 
 pub(crate) fn evacuated(site: &str) -> Trouble {

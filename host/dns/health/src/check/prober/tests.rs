@@ -85,6 +85,6 @@ fn options_are_read_from_a_configuration() {
     }))
     .unwrap();
     assert_eq!(options.commands["lag"][0], "/usr/bin/lag");
-    assert_eq!(options.probes_at_once, 256);
+    assert_eq!(options.probes_at_once, 16_384);
     assert!(serde_json::from_str::<ProbeOptions>(r#"{"command": {}}"#).is_err());
 }

@@ -62,12 +62,9 @@ impl Services {
         let mut found = Vec::from_iter(snapshot.all_services()?);
         found.retain(|it| may_read(&it.document.zone) && query.selects(&it.document, &filter));
         if query.troubled_first {
-            let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+            let addresses = snapshot.addresses();
             let health = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-            found.sort_by_cached_key(|it| {
-                let own = snapshot.own_sites(&it.document);
-                health.why_unserved(&it.document, own.as_ref().unwrap_or(&sites)).is_none()
-            });
+            found.sort_by_cached_key(|it| health.why_unserved(&it.document).is_none());
         }
         let total = query.limit.map(|_| found.len());
         let shown = found.into_iter().skip(query.offset);

@@ -50,12 +50,11 @@ impl Services {
     /// the like that moves with a site) has none.
     pub fn servers(&self, service: &Service) -> ServiceServers {
         let snapshot = self.store.snapshot();
-        let (addresses, owners) =
-            (snapshot.addresses(), snapshot.owners.get(service.name.as_str()));
+        let (sites, owners) =
+            (snapshot.sites_of(service), snapshot.owners.get(service.name.as_str()));
+        let addresses = snapshot.addresses_at(sites.iter().copied());
         let (view, mut found) = (SnapshotHealth::new(&snapshot, &addresses, now_ms()), Vec::new());
-        for site in
-            snapshot.sites.values().map(|it| &it.document).filter(|it| service.runs_at(&it.code))
-        {
+        for site in sites.into_iter().filter(|it| service.runs_at(&it.code)) {
             for family in service.types.iter().map(|it| it.family()) {
                 for (address, health) in view.each_address(service, site, family) {
                     let serves =

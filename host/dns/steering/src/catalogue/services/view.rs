@@ -81,9 +81,9 @@ impl Services {
         let provider = self.store.serving(&service.zone, Stale).await?;
         let owners = owners.map(|it| it.document).unwrap_or_default();
         let snapshot = self.store.snapshot();
-        let sites = snapshot.own_sites(&service).unwrap_or_else(|| snapshot.all_sites());
-        let addresses = snapshot.addresses_at(&sites);
+        let addresses = snapshot.addresses_at(snapshot.sites_of(&service));
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
+        let sites = health_view.sites_of(&service);
         let followed = service.followed();
         let away_from_data = followed
             .and_then(|it| portolan_lines::why_away(&it, health_view.masters(&it), &owners));
@@ -108,8 +108,8 @@ impl Services {
         Ok(ServiceView {
             trouble: self
                 .health
-                .obstacle_of(&service, &sites)
-                .or_else(|| health_view.why_unserved(&service, &sites)),
+                .obstacle_of(&service)
+                .or_else(|| health_view.why_unserved(&service)),
             away_from_data,
             health: health_at_sites(&service, &sites, &health_view),
             policy_status: crate::policies::status(&snapshot, &service).cloned(),

@@ -173,8 +173,9 @@ impl Round<'_> {
     fn ends_outage(&self) -> impl Fn(&Action) -> bool {
         let down = LazyCell::new(|| {
             let snapshot = self.reconciler.store.snapshot();
-            let targets = snapshot.purposes().into_iter();
-            let down = targets.filter(|(id, _)| snapshot.verdict(id).is_some_and(|it| !it.up));
+            let targets = snapshot.purposes();
+            let down =
+                targets.iter().filter(|(id, _)| snapshot.verdict(id).is_some_and(|it| !it.up));
             BTreeSet::from_iter(down.filter_map(|(_, (target, _))| match target {
                 Target::Server { address, .. } => Some(address.to_string()),
                 Target::Member(_) => None,

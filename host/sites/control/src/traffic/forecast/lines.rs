@@ -63,7 +63,6 @@ impl Assumptions {
         let decision = Decision {
             assumed: self,
             site,
-            sites: changed.all_sites(),
             verdicts,
             earlier: verdicts.and_then(|it| it.undetected.as_ref()).map(health_in),
             health: health_in(verdicts.map_or(&changed, |it| &it.detected)),
@@ -102,7 +101,6 @@ struct Decision<'a> {
     assumed: &'a Assumptions,
     /// The site that is lost or moved, as DNS steering knows it. `None` if the site has only database nodes.
     site: Option<&'a Site>,
-    sites: Vec<Site>,
     /// The health verdicts after the site's loss. `None` for a planned move.
     verdicts: Option<&'a LossVerdicts>,
     /// The simulated health of all sites just after one site is lost. Its Raft members have stopped answering, but no
@@ -191,10 +189,10 @@ impl Decision<'_> {
         // A service that picks the site with the lowest latency may switch early. The lost members stop reporting
         // latencies, which can change the ranking before the site is declared down.
         let earlier = self.earlier.as_ref().filter(|_| service.fastest.is_some());
-        let earlier = earlier.map(|it| it.assign(service, &self.sites, before, advice));
+        let earlier = earlier.map(|it| it.assign(service, before, advice));
         let before = earlier.as_ref().unwrap_or(before);
-        let first = self.health.assign(service, &self.sites, before, advice);
-        let later = self.later.as_ref().map(|it| it.assign(service, &self.sites, &first, advice));
+        let first = self.health.assign(service, before, advice);
+        let later = self.later.as_ref().map(|it| it.assign(service, &first, advice));
         (first, later)
     }
 

@@ -199,13 +199,13 @@ impl Rig {
             let is_up = !matches!(target, Target::Server { address, .. } if dead.contains(&site_of(*address)));
             snapshot.verdict(id).is_some_and(|it| it.up == is_up)
         });
-        let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
+        let addresses = snapshot.addresses();
         let health = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         let is_decided = is_judged
             && snapshot.services.iter().all(|(name, service)| {
                 let owners =
                     snapshot.owners.get(name).map(|it| it.document.clone()).unwrap_or_default();
-                health.assign(&service.document, &sites, &owners, &Advice::Pending) == owners
+                health.assign(&service.document, &owners, &Advice::Pending) == owners
             });
         is_decided && {
             let plan = self.steering.reconciler.plan(None).await.unwrap().remove(0);

@@ -203,3 +203,39 @@ async fn without_verification_the_provider_must_show_the_move() {
     rig.twin.heal();
     assert_eq!((rig.verify(&leave, Independent).await, rig.site_in("www A")), (60, "b"));
 }
+
+#[tokio::test]
+async fn the_loss_of_one_of_many_sites_is_forecast_from_an_excerpt_as_from_the_whole() {
+    let site = |code: String, address: String| json!({"code": code, "lines": ["default"], "addresses": {"ipv4": [address]}});
+    // The spare of s1 is at the address of its primary, and the primaries of s2 and s3 share an address.
+    let sites = (0..24).flat_map(|number: u8| {
+        let (primary, spare) = (if number == 3 { 2 } else { number }, u8::from(number != 1));
+        [
+            site(format!("a{number}"), format!("198.18.0.{}", primary + 1)),
+            site(format!("b{number}"), format!("198.18.{spare}.{}", number + 1)),
+        ]
+    });
+    let services = (0..24).map(|number| {
+        let check = (number != 4).then(|| json!({"type": "tcp", "port": 80}));
+        let (primary, spare) = (format!("a{number}"), format!("b{number}"));
+        let fields = json!({"types": ["A"], "primary": primary, "spares": [spare], "check": check});
+        service(&format!("s{number}"), fields)
+    });
+    let rig = Rig::start(sites.collect(), services.collect()).await;
+    let snapshot = rig.steering.store.current_snapshot().await.unwrap();
+    // A forecast in which a member is lost always uses the whole snapshot. This member has no vote.
+    let with_learner = QuorumForecast { lost: [9].into(), ..whole_group() };
+    for (code, expected) in [
+        ("a0", &["s0 default to b0"][..]),
+        ("b0", &[]),
+        ("a1", &["no-spare s1"]),
+        ("a2", &["s2 default to b2", "s3 default to b3"]),
+        ("a4", &["undetected s4"]),
+    ] {
+        assert!(snapshot.excerpt_around(snapshot.site(code).unwrap()).is_some());
+        let (loss, data) = (scenario(code, Loss), DataForecast::default());
+        let whole = rig.traffic.forecast(&loss, &with_learner, &data, Effort::Full).await;
+        assert_eq!(told(&whole.unwrap()), expected, "{code}");
+        assert_eq!(told(&rig.forecast(code, Loss).await), expected, "{code}");
+    }
+}

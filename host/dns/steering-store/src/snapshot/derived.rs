@@ -1,0 +1,88 @@
+//! Caches the tables that take a pass over all sites or services to compute, until one of those changes.
+
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use portolan_dns::SiteCode;
+use portolan_lines::targets::{self, Targets};
+use portolan_lines::{Service, Site};
+
+use super::{DocumentMap, SteeringSnapshot};
+use crate::DetectedAddresses;
+
+/// The tables of the snapshot that has asked last. A snapshot shares this cache with its clones and successors.
+#[derive(Clone, Default)]
+pub(super) struct DerivedCache(Arc<Mutex<Arc<Derived>>>);
+
+/// The tables, and the documents from which they are computed when they are first needed.
+#[derive(Default)]
+struct Derived {
+    sites: DocumentMap<Site>,
+    services: DocumentMap<Service>,
+    detected: DocumentMap<DetectedAddresses>,
+    targets: OnceLock<Arc<Targets>>,
+    values: OnceLock<Arc<HashSet<String>>>,
+    sites_at: OnceLock<HashMap<IpAddr, Vec<SiteCode>>>,
+}
+
+impl SteeringSnapshot {
+    fn derived(&self) -> Arc<Derived> {
+        let mut known = self.derived.0.lock();
+        if !(known.sites.ptr_eq(&self.sites)
+            && known.services.ptr_eq(&self.services)
+            && known.detected.ptr_eq(&self.detected))
+        {
+            *known = Arc::new(Derived {
+                sites: self.sites.clone(),
+                services: self.services.clone(),
+                detected: self.detected.clone(),
+                ..Derived::default()
+            });
+        }
+        Arc::clone(&known)
+    }
+
+    /// All health check targets, each with descriptions of what it is checked for.
+    pub fn purposes(&self) -> Arc<Targets> {
+        Arc::clone(self.derived().targets.get_or_init(|| {
+            let sites = Vec::from_iter(self.sites.values().map(|it| &it.document));
+            let services = self.services.values().map(|it| &it.document);
+            Arc::new(targets::all(&sites, services, &self.addresses()))
+        }))
+    }
+
+    /// The record values that point to a site: its addresses and its host name.
+    pub fn values_of(&self, site: &Site) -> Vec<String> {
+        let addresses = self.addresses_at([site]).into_values().flatten();
+        let host = site.host.as_ref().map(|it| it.name.to_string());
+        addresses.map(|it| it.to_string()).chain(host).collect()
+    }
+
+    /// The record values that point to any site.
+    pub fn site_values(&self) -> Arc<HashSet<String>> {
+        Arc::clone(self.derived().values.get_or_init(|| {
+            Arc::new(self.sites.values().flat_map(|it| self.values_of(&it.document)).collect())
+        }))
+    }
+
+    /// The sites that share an address with this one, so that their health checks may fail with it. A site that shares
+    /// several addresses is listed several times.
+    pub(super) fn sites_beside(&self, site: &Site) -> Vec<SiteCode> {
+        let addresses = |site: &Site| {
+            self.addresses_at([site]).into_values().flatten().chain(site.check_address)
+        };
+        let derived = self.derived();
+        let sites_at = derived.sites_at.get_or_init(|| {
+            let mut sites_at = HashMap::<_, Vec<_>>::new();
+            for site in self.sites.values().map(|it| &it.document) {
+                addresses(site)
+                    .for_each(|it| sites_at.entry(it).or_default().push(site.code.clone()));
+            }
+            sites_at
+        });
+        let sharing = addresses(site).filter_map(|it| sites_at.get(&it)).flatten();
+        sharing.filter(|it| **it != site.code).cloned().collect()
+    }
+}
