@@ -63,8 +63,12 @@ async fn a_setting_has_the_type_of_its_schema_and_a_refusal_the_narrowest_remedy
     let plugin = built_plugins().join("powerdns.wasm");
     portolan("", &format!("plugin install {}", plugin.display())).await.done();
     let url = format!("--setting url=http://{address} --credential-env api-key=KEY");
-    portolan("", &format!("dns provider set p --plugin powerdns {url}")).await.done();
-    let set = portolan("", "dns provider set p --setting server=123456 --json").await;
+    let created = portolan("", &format!("dns provider set p --plugin powerdns {url}")).await;
+    assert!(created.stderr.contains("`portolan dns provider grant p HOST`"), "{}", created.stderr);
+    created.done();
+    let line = format!("dns provider set p --setting server=123456 --host http://{address} --json");
+    let set = portolan("", &line).await;
+    assert!(!set.stderr.contains("warning"), "{}", set.stderr);
     let set: Value = serde_json::from_str(&set.done()).unwrap();
     assert_eq!(set["settings"]["server"], json!("123456"));
 

@@ -369,6 +369,7 @@ dns-provider-lacks-current-line-data = 服务商 { $name } 的域名 { $zone } �
 dns-provider-lists-zone-name-outside = 服务商把它列在域名 { $zone } 下，但它不属于该域名：它不会生效，也不会被改动
 dns-provider-local-sends-no-requests = 服务商 local 不发送请求，请不要填写此项
 dns-provider-name = 服务商 { $name }
+dns-provider-no-host-granted = 服务商 { $name } 的插件无权访问任何主机；请用 `portolan dns provider grant { $name } HOST` 授权
 dns-provider-not-desired-yet = 服务商 { $binding } 上的 { $key } 尚不符合预期：{ $why }
 dns-provider-not-sealed-group-key = 服务商 { $binding } 的{ $secret } 不是用本控制集群的密钥加密的，请重新填写
 dns-proxy-login = 代理登录信息

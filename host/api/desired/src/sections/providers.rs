@@ -7,7 +7,7 @@ use portolan_api_types::resource::Force;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, InvalidField};
 use portolan_steering::{BindingSpec, BindingView, changed_grant};
-use portolan_types::{Message, Revision};
+use portolan_types::{Message, Revision, message};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -64,6 +64,16 @@ impl Managed for ProviderResource {
 
     fn example() -> Value {
         json!({"plugin": "local", "zones": ["example.test"]})
+    }
+
+    async fn warning(_: &DesiredState, view: &Self::View) -> Option<Message> {
+        (view.hosts.is_empty() && view.plugin != portolan_nameserver::PLUGIN).then(|| {
+            message!(
+                "dns-provider-no-host-granted",
+                "the plugin of the provider {name} may reach no host; grant it one with `portolan dns provider grant {name} HOST`",
+                name = view.name
+            )
+        })
     }
 
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
