@@ -167,6 +167,47 @@ async fn the_example_is_applied_exported_and_changed() {
     assert!(group.members.iter().all(|it| !it.log().contains(SECRET)));
 }
 
+#[tokio::test]
+async fn hundreds_of_sites_take_one_transaction_and_only_unneeded_ones_are_pruned() {
+    let group = Cluster::start().await;
+    let git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
+    let write = |names: u8, sites: u8| {
+        let mut state = json!({"providers": {"own": {"plugin": "local", "zones": [ZONE]}}});
+        for number in 0..sites {
+            for (code, network) in [("a", "192.0.2"), ("b", "198.51.100")] {
+                state["sites"][format!("{code}{number}")] =
+                    json!({"addresses": {"ipv4": [format!("{network}.{}", number + 1)]}});
+            }
+        }
+        for number in 0..names {
+            let (name, primary) = (format!("s{number}"), format!("a{number}"));
+            state["services"][&name] = json!({"zone": ZONE, "record": name, "primary": primary});
+        }
+        git.write("all.json", &state.to_string());
+    };
+    write(20, 150);
+    git.run(&group, "apply all.json", 0).await;
+    let client = group.client(0);
+    let revision = async |code: &str| {
+        client.get(&format!("/api/v1/dns/sites/{code}")).await.header("etag").to_owned()
+    };
+    assert_eq!(revision("a0").await, revision("b99").await);
+    let events = client.get("/api/v1/dns/events").await.body;
+    assert!(events.contains("site a0 was added") && events.contains("site b99 was added"));
+
+    // The service s10 stays, and needs the site a10.
+    write(11, 10);
+    let (_, refusal) = git.run(&group, "apply all.json --prune --yes", 2).await;
+    assert!(refusal.contains("the site a10 serves s10,") && !refusal.contains("a11"), "{refusal}");
+    write(10, 10);
+    git.run(&group, "apply all.json --prune --yes", 0).await;
+    let sites = client.get("/api/v1/dns/sites").await.json();
+    assert_eq!(sites["sites"].as_array().unwrap().len(), 20);
+    // The code may be given in another case.
+    let deleted = client.send("DELETE", "/api/v1/dns/sites/A1", &[], "").await.unwrap();
+    assert_eq!(deleted.status, 409, "{}", deleted.body);
+}
+
 async fn what_the_group_keeps_is_no_drift(git: &Repository, group: &Cluster) {
     git.run(group, "dns site drain b", 0).await;
     git.run(group, "dns record set example.com _acme-challenge TXT token --ttl 60", 0).await;

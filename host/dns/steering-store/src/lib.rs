@@ -29,6 +29,7 @@ mod watched;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_dns::{BindingName, ServiceName, ZoneName};
@@ -70,6 +71,8 @@ pub struct SteeringStore {
     documents: Documents,
     /// Keeps the snapshot in memory current.
     pub snapshots: SnapshotFeed,
+    /// The last snapshot of this handle's draft, with the revision of the draft's transaction that it includes.
+    drafted: Arc<Mutex<Option<(Revision, SteeringSnapshot)>>>,
 }
 
 impl std::ops::Deref for SteeringStore {
@@ -84,13 +87,13 @@ impl SteeringStore {
     /// Creates the handle through which DNS steering reads and writes its documents in this member's store.
     pub fn new(member: Member) -> Self {
         let documents = Documents::new(member.clone(), Space::Steering);
-        Self { member, documents, snapshots: SnapshotFeed::default() }
+        Self { member, documents, snapshots: SnapshotFeed::default(), drafted: Arc::default() }
     }
 
     /// Returns a store that reads and writes through another member handle, and shares the in-memory snapshot.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
-        Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
+        Self { snapshots: self.snapshots.clone(), ..Self::new(member.clone()) }
     }
 
     /// This member's in-memory snapshot of the sites, the services, their health, and which sites serve each line.
@@ -101,7 +104,23 @@ impl SteeringStore {
     /// Returns a snapshot that includes every log entry this member has applied. The in-memory snapshot lags slightly
     /// behind that.
     pub async fn current_snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
-        self.snapshot().caught_up(&self.member).await
+        let Some(draft) = self.member.own_draft() else {
+            return self.snapshot().caught_up(&self.member).await;
+        };
+        // An apply asks once for each of its entries, so follow the draft's changes instead of comparing all documents.
+        let (last, known) = (draft.last_revision(), self.drafted.lock().take());
+        let followed = known.and_then(|(revision, mut snapshot)| {
+            for (key, record) in draft.changes_after(Space::Steering, revision)? {
+                snapshot.apply(&key, record.as_ref());
+            }
+            Some(snapshot)
+        });
+        let snapshot = match followed {
+            Some(snapshot) => snapshot,
+            None => self.snapshot().caught_up(&self.member).await?,
+        };
+        *self.drafted.lock() = last.map(|revision| (revision, snapshot.clone()));
+        Ok(snapshot)
     }
 
     /// The events of sites and ISP lines.

@@ -371,6 +371,16 @@ impl SteeringSnapshot {
         Some(codes.map(|it| it.as_str().to_ascii_lowercase()).collect())
     }
 
+    /// The services that run at a site, by name. Fails if any service cannot be read.
+    pub fn services_at(&self, code: &SiteCode) -> Result<Vec<&Service>, SteeringError> {
+        self.all_services().map(drop)?;
+        let names =
+            BTreeSet::from_iter(self.by_site.at(code, true).chain(self.by_site.at(code, false)));
+        let services =
+            names.into_iter().filter_map(|name| Some(&self.services.get(name)?.document));
+        Ok(services.filter(|it| it.runs_at(code)).collect())
+    }
+
     /// The services that run at a site and have a health check there.
     pub fn checked_services_at(&self, code: &SiteCode) -> impl Iterator<Item = &Service> {
         let names = self.by_site.at(code, true);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
-use portolan_steering_store::{SteeringError, SteeringEvent, keys};
+use portolan_steering_store::{SteeringError, SteeringEvent, SteeringSnapshot, keys};
 use portolan_types::{Trouble, TroubleKind, now_ms};
 
 use crate::catalogue::SiteView;
@@ -44,7 +44,7 @@ pub const TROUBLES: [TroubleKind; 10] = [
 impl Steering {
     /// The problems of sites, services and zones, as this member knows them while it leads.
     pub async fn troubles(&self) -> Result<Vec<Trouble>, SteeringError> {
-        self.troubles_with(&self.reconciler.statuses.live()).await
+        self.troubles_with(&self.reconciler.statuses.live(), &self.store.snapshot()).await
     }
 
     /// Lists the current problems of sites, services and DNS zones. `zones` gives the status of each zone at each of
@@ -52,9 +52,10 @@ impl Steering {
     pub(crate) async fn troubles_with(
         &self,
         zones: &[ZoneStatus],
+        snapshot: &SteeringSnapshot,
     ) -> Result<Vec<Trouble>, SteeringError> {
-        let mut open = self.health.troubles.of(&self.store.snapshot(), now_ms());
-        open.extend(crate::policies::troubles(&self.store.snapshot()));
+        let mut open = self.health.troubles.of(snapshot, now_ms());
+        open.extend(crate::policies::troubles(snapshot));
         let copies = self.store.copies(Stale).await?;
         let managed =
             zones.iter().filter(|it| self.reconciler.statuses.is_managed(&it.zone, &copies));
@@ -66,7 +67,9 @@ impl Steering {
 
     /// The state of sites and zones, as this member knows it.
     pub async fn overview(&self) -> Result<Overview, SteeringError> {
-        let sites = self.catalogue.sites.views(Stale).await?;
+        // Take the sites' states and the troubles from one snapshot, so that they cannot contradict each other.
+        let (sites, snapshot) = (self.store.load_sites(Stale).await?, self.store.snapshot());
+        let sites = self.catalogue.sites.views(sites, &snapshot);
         let copies = self.store.copies(Stale).await?;
         let zones = self.reconciler.statuses.each(&copies, None).await?;
 
@@ -75,7 +78,7 @@ impl Steering {
         Ok(Overview {
             served: served.collect(),
             sites,
-            troubles: self.troubles_with(&zones).await?,
+            troubles: self.troubles_with(&zones, &snapshot).await?,
             zones: by_zone(&zones),
             events: self.store.events().load(Stale).await?,
         })

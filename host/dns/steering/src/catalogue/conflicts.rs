@@ -60,6 +60,9 @@ pub(super) async fn check_hosts_of(
 
 /// Checks that a site's host name has no conflict with the services that run at the site.
 pub(super) async fn check_host(store: &SteeringStore, site: &Site) -> Result<(), SteeringError> {
+    if store.current_snapshot().await?.services_at(&site.code)?.is_empty() {
+        return Ok(());
+    }
     let mut sites = sites(store).await?;
     sites.retain(|other| other.code != site.code);
     sites.push(site.clone());

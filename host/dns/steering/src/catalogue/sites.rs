@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_consensus::Consistency::{self, Linearizable, Stale};
+use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Space;
 use portolan_consensus::documents::{Stored, until_settled};
 use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
 use portolan_lines::{EvacuatedSite, HealthView as _, Intent, Site, SiteState, uplinks};
 use portolan_steering_store::{
-    EventKind, SnapshotHealth, SteeringError, SteeringStore, delete_if, keys, put_if, revision_of,
+    EventKind, SnapshotHealth, SteeringError, SteeringSnapshot, SteeringStore, delete_if, keys,
+    put_if, revision_of,
 };
 use portolan_types::{Message, Revision, message, now_ms};
 use schemars::JsonSchema;
@@ -134,15 +135,17 @@ pub struct Sites {
 impl Sites {
     /// All sites, by code.
     pub async fn list(&self) -> Result<Vec<SiteView>, SteeringError> {
-        self.views(Linearizable).await
+        let sites = self.store.load_sites(Linearizable).await?;
+        Ok(self.views(sites, &self.store.snapshot()))
     }
 
-    pub(crate) async fn views(
+    /// These sites, with their health as of one snapshot.
+    pub(crate) fn views(
         &self,
-        consistency: Consistency,
-    ) -> Result<Vec<SiteView>, SteeringError> {
-        let sites = self.store.load_sites(consistency).await?;
-        Ok(sites.into_iter().map(|it| self.view(it)).collect())
+        sites: Vec<Stored<Site>>,
+        snapshot: &SteeringSnapshot,
+    ) -> Vec<SiteView> {
+        sites.into_iter().map(|it| self.view_in(it, snapshot)).collect()
     }
 
     /// Returns the site with this code.
@@ -202,7 +205,7 @@ impl Sites {
             let stored = current.ok_or_else(|| no_site(&code))?;
             let evacuation = self.check_in_service(&stored.document.code).await?;
             if !force {
-                self.check_unneeded(&code).await?;
+                self.check_unneeded(&stored.document.code).await?;
             }
             let key = keys::site(&code);
             let txn = delete_if(key, stored.modified)
@@ -231,14 +234,10 @@ impl Sites {
     }
 
     async fn check_unneeded(&self, code: &SiteCode) -> Result<(), SteeringError> {
-        let sites = self.store.load_sites(Stale).await?;
-        let services = self.store.load_services(Stale).await?;
-        let services = services.iter().map(|it| &it.document);
-        let needs = services.filter(|service| {
-            let runs_here = service.runs_at(code);
-            let mut others = sites.iter().map(|stored| &stored.document.code);
-            runs_here
-                && (service.names(code) || !others.any(|it| it != code && service.runs_at(it)))
+        let snapshot = self.store.current_snapshot().await?;
+        let needs = snapshot.services_at(code)?.into_iter().filter(|service| {
+            let mut others = snapshot.sites.values().map(|stored| &stored.document.code);
+            service.names(code) || !others.any(|it| it != code && service.runs_at(it))
         });
         let needs: Vec<&str> = needs.map(|service| service.name.as_str()).collect();
         if needs.is_empty() {
@@ -341,10 +340,13 @@ impl Sites {
     }
 
     fn view(&self, stored: Stored<Site>) -> SiteView {
-        let snapshot = self.store.snapshot();
+        self.view_in(stored, &self.store.snapshot())
+    }
+
+    fn view_in(&self, stored: Stored<Site>, snapshot: &SteeringSnapshot) -> SiteView {
         let site = stored.document;
         let addresses = snapshot.addresses_at([&site]);
-        let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
+        let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms());
         let state = health_view.state(&site);
         let mut view = SiteView {
             evacuated: health_view.is_evacuated(&site.code),

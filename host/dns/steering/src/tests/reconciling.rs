@@ -166,7 +166,8 @@ async fn a_zone_waits_without_an_alarm_while_its_plugin_is_being_compiled() {
     assert_eq!(status.state, ZoneState::Unknown);
     let reason = "the plugin twin is being compiled";
     assert_eq!(status.error.as_deref(), Some(reason));
-    assert_eq!(rig.steering.troubles_with(&[status]).await.unwrap(), []);
+    let snapshot = rig.steering.store.snapshot();
+    assert_eq!(rig.steering.troubles_with(&[status], &snapshot).await.unwrap(), []);
     let body = serde_json::json!({"plugin": "twin"});
     let refused = rig.steering.catalogue.bindings.put("other", body, None, false).await;
     let refused = refused.unwrap_err();

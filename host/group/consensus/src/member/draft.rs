@@ -34,7 +34,8 @@ struct Versions {
 
 /// One change that was made on a draft.
 enum Step {
-    Transaction(Txn),
+    /// A transaction, with the revision that it got in the draft.
+    Transaction(Txn, Revision),
     /// An event for the journal at a key, with its kind as JSON. A journal is a large document, so it is rewritten only
     /// once, by [`StoreDraft::transaction`].
     Event((Space, Key), Value, Message),
@@ -108,6 +109,29 @@ impl StoreDraft {
         versions.now = savepoint;
     }
 
+    /// The revision of the draft's last transaction. `None` if it has none.
+    pub fn last_revision(&self) -> Option<Revision> {
+        self.0.lock().newest_first().next().map(|(_, revision)| revision)
+    }
+
+    /// The keys of `space` that have changed since the draft's transaction with this revision, each with its current
+    /// record. `None` if that transaction has been undone.
+    pub fn changes_after(
+        &self,
+        space: Space,
+        revision: Revision,
+    ) -> Option<BTreeMap<Key, Option<Record>>> {
+        let (versions, mut changes) = (self.0.lock(), BTreeMap::new());
+        for (txn, made) in versions.newest_first() {
+            if made <= revision {
+                return (made == revision).then_some(changes);
+            }
+            let keys = txn.ops.iter().filter_map(|op| op.key_in(space));
+            changes.extend(keys.map(|key| (Arc::clone(key), versions.now.state.get(space, key))));
+        }
+        None
+    }
+
     /// The approximate size in bytes of the transactions made on this private copy of the store.
     pub fn bytes(&self) -> u64 {
         self.0.lock().now.bytes
@@ -127,7 +151,7 @@ impl StoreDraft {
                 Step::Event((space, key), kind, text) => {
                     events.entry((*space, key)).or_default().push((kind, text));
                 }
-                Step::Transaction(txn) => {
+                Step::Transaction(txn, _) => {
                     for guard in &txn.guards {
                         let found = revision_of(versions.base.get(guard.space, &guard.key));
                         guarded.insert((guard.space, &guard.key), found);
@@ -190,9 +214,16 @@ impl Versions {
                 }
             }
         }
-        self.push(Step::Transaction(txn.clone()));
+        self.push(Step::Transaction(txn.clone(), modified));
         self.now.bytes += txn.bytes();
         Ok(modified)
+    }
+
+    fn newest_first(&self) -> impl Iterator<Item = (&Txn, Revision)> {
+        self.steps.iter().rev().filter_map(|step| match step {
+            Step::Transaction(txn, revision) => Some((txn, *revision)),
+            Step::Event(..) => None,
+        })
     }
 
     fn push(&mut self, step: Step) {
@@ -233,9 +264,12 @@ mod tests {
         put("a", Revision::ZERO).await.unwrap_err();
         put("a", first).await.unwrap();
         let savepoint = draft.savepoint();
-        put("undone", Revision::ZERO).await.unwrap();
+        let undone = put("undone", Revision::ZERO).await.unwrap().revision;
         draft.restore(savepoint);
-        put("b", Revision::ZERO).await.unwrap();
+        let last = put("b", Revision::ZERO).await.unwrap().revision;
+        let changed = |after| Some(draft.changes_after(Space::User, after)?.len());
+        assert_eq!([first, undone, last].map(changed), [Some(2), None, Some(0)]);
+        assert_eq!(draft.last_revision(), Some(last));
         assert_eq!(keys(&draft.member()).await, ["a", "b"]);
         assert!(keys(&member).await.is_empty());
         assert_eq!(
