@@ -563,6 +563,14 @@ async fn a_line_has_one_owner_when_sites_reconnect_at_any_step_of_a_takeover() {
             stage.revive(0).await;
         }
         stage.view_is(1, ZONE, "s1 has found the group", |view| view["quorum"] != "lost").await;
+        if moment == Moment::Claimed {
+            // A change that s1 sent just before it found the group may still be on its way to the gate.
+            eventually_within(MOVES_WITHIN, "s1 has told the zone of the group", async || {
+                let shown = stage.value_of(1).await;
+                shown.filter(|it| !it.contains(" group")).map_or(Ok(()), Err)
+            })
+            .await;
+        }
         stage.gate.shut(false);
         stage.records_are_at([0, 0, 1]).await;
         stage.is_whole_again().await;
