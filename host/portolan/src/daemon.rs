@@ -50,11 +50,13 @@ use crate::config::Config;
 use crate::first_steps::FirstSteps;
 use crate::plugin_users::PluginUsers;
 use crate::sealed::sealed_documents;
-use crate::{plugins, systemd};
+use crate::{plugins, program_pages, systemd};
 
 /// How often a starting daemon checks whether it is ready, and how often it logs that it is not.
 const READY_POLL: Duration = Duration::from_millis(20);
 const READY_REMINDER: Duration = Duration::from_secs(10);
+/// How long a ready daemon waits before it releases the memory that only its start has needed.
+const SETTLES: Duration = Duration::from_secs(2);
 
 /// A daemon that has bound its listener and started nothing else.
 pub struct Daemon {
@@ -164,6 +166,9 @@ impl Daemon {
                 // Not `eprintln`, which panics if stderr cannot be written.
                 let _ = writeln!(stderr(), "\n{steps}");
             }
+            // Wait until each part has done its first round of work.
+            tokio::time::sleep(SETTLES).await;
+            let _ = tokio::task::spawn_blocking(program_pages::release).await;
         }));
 
         tokio::select! {
@@ -269,7 +274,7 @@ async fn start(
         .with_imported_lines(line_data.table());
     config.dns.data = Some(own_data.clone());
     config.dns.tcp_connections = descriptors::dns_connections().min(config.dns.tcp_connections);
-    config.checks.probes_at_once = descriptors::probes().min(config.checks.probes_at_once);
+    config.checks.descriptors = descriptors::probes();
     let parents = ServerFinder::new(&config.verify, config.checks.private_networks.clone());
     let interval = Duration::from_millis(config.verify.interval_ms);
     let signing = ZoneSigning::new(member.clone(), &config.dns, Box::new(parents), interval);

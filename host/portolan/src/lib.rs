@@ -23,6 +23,7 @@ pub mod panics;
 mod passphrase;
 mod plugin_users;
 mod plugins;
+mod program_pages;
 mod recover;
 mod restore;
 pub mod runtimes;

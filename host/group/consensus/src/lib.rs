@@ -26,6 +26,7 @@
 
 #![forbid(unsafe_code)]
 
+mod beat;
 mod certificates;
 mod clock;
 mod directory;
@@ -46,6 +47,7 @@ mod transport;
 mod unsound;
 mod upgrade;
 
+pub use beat::next_beat;
 pub use certificates::CertificateManager;
 pub use certificates::authorities::Authorities;
 pub use certificates::credentials::{Tls, TlsOptions};

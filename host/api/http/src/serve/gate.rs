@@ -75,6 +75,7 @@ impl StartupGate {
         slot: Arc<Slot>,
         pacer: Pacer,
     ) -> impl Future<Output = Result<Response, Infallible>> + use<> {
+        self.member().inspect(|it| it.note_request());
         let (request, answered) = Upload::of(request);
         let mut request = request.map(|body| pacer.pace(body));
         let form = Form::of(request.uri().path());

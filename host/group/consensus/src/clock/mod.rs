@@ -10,9 +10,10 @@ use futures_util::future::{Either, join_all, maybe_done, select};
 use parking_lot::Mutex;
 use portolan_store::MemberId;
 use portolan_types::{Message, group_clock, message, now_ms};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::decide::{Comparison, Reading, Timekeeper, agree};
+use crate::beat::next_beat;
 use crate::certificates::clocks::span;
 use crate::member::{Member, WeakMember};
 
@@ -73,9 +74,10 @@ pub(crate) async fn start(member: &Member) {
 async fn follow(member: WeakMember) {
     while let Some(member) = member.running() {
         member.core().stop.run_until_cancelled(adjust(&member, ANSWERS_WITHIN)).await;
-        let pause = if member.0.clock.lock().keeper.is_confirmed { INTERVAL } else { AT_START };
+        let is_confirmed = member.0.clock.lock().keeper.is_confirmed;
         drop(member);
-        sleep(pause).await;
+        let pause = if is_confirmed { sleep_until(next_beat(INTERVAL)) } else { sleep(AT_START) };
+        pause.await;
     }
 }
 

@@ -8,6 +8,7 @@
 //! followers that still hear that leader would refuse to vote for anyone else, and could block an election.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -15,6 +16,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::VoteRequest;
 use portolan_store::raft::Vote;
 use portolan_store::{MemberId, Raft};
+use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::unsound::Defect;
@@ -23,8 +25,13 @@ use crate::unsound::Defect;
 /// campaign after two.
 const TIMEOUTS: u64 = 3;
 
-/// Sends heartbeats whenever this member leads others, until the Raft core ends.
-pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64, u64))) {
+/// Sends heartbeats whenever this member leads others, until the Raft core ends. Each heartbeat notifies `activity`,
+/// because even a short pause of such a leader can cause an election, and so must be measured.
+pub(crate) async fn run(
+    raft: Raft,
+    (heartbeat_ms, (_, election_ms)): (u64, (u64, u64)),
+    activity: Arc<Notify>,
+) {
     let mut server = raft.server_metrics();
     let mut beats = interval(Duration::from_millis(heartbeat_ms.max(1)));
     // To decide when the leader steps down, count unanswered heartbeats and not elapsed time, because a suspended
@@ -48,6 +55,7 @@ pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64
                 Err(_) => return,
             }
         }
+        activity.notify_one();
         let latest = raft.metrics().borrow_watched().last_quorum_acked;
         unanswered = match std::mem::replace(&mut answered, latest) == latest {
             true => unanswered + 1,

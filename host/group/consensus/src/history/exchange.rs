@@ -12,6 +12,7 @@ use portolan_store::MemberId;
 use portolan_store::log::LogStore;
 
 use super::summary::{HistoryChecker, HistorySummary};
+use crate::beat::next_beat;
 use crate::error::StartError;
 use crate::history::match_index::{self, rpc_timeout};
 use crate::member::{Member, SILENCE, WeakMember};
@@ -103,11 +104,11 @@ pub(crate) async fn follow(member: WeakMember) {
         let may_elect = is_asking && !is_settled && !member.hears_leader(SILENCE);
         let is_new = group.divergence() != reported;
         let pause = match may_elect || is_new || group.history.lag_reason().is_some() {
-            true => Duration::from_millis(member.timing().0),
-            false => INTERVAL,
+            true => tokio::time::sleep(Duration::from_millis(member.timing().0)),
+            false => tokio::time::sleep_until(next_beat(INTERVAL)),
         };
         drop(member);
-        tokio::time::sleep(pause).await;
+        pause.await;
     }
 }
 

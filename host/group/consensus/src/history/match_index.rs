@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_store::MemberId;
 
+use crate::beat::next_beat;
 use crate::directory::Group;
 use crate::member::{Core, Member, WeakMember};
 use crate::options::RaftOptions;
@@ -90,7 +91,7 @@ pub(crate) async fn follow(member: WeakMember) {
             }
         }
         drop(member);
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep_until(next_beat(INTERVAL)).await;
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::room;
+use crate::beat::next_beat;
 use crate::member::WeakMember;
 
 /// How often the member's data directory is checked for faults.
@@ -153,7 +154,7 @@ pub(crate) async fn follow_disk(
         }
         // Measure again at once when a log write finds the disk full: users' writes must be refused before they use up
         // the emergency disk space.
-        let _ = tokio::time::timeout(INTERVAL, disk_is_full).await;
+        let _ = tokio::time::timeout_at(next_beat(INTERVAL), disk_is_full).await;
     }
 }
 

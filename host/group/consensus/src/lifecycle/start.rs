@@ -152,6 +152,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         checker,
         match_indexes: Default::default(),
         round_trips: Default::default(),
+        activity: Arc::default(),
         clock: ClockState::new(),
         commit_times: Default::default(),
         known_level: Default::default(),
@@ -166,7 +167,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
 
     let (weak, stop) = (member.downgrade(), &member.core().stop);
     tokio::spawn(observe::report_end(raft.clone(), checkpointer, weak.clone()));
-    tokio::spawn(heartbeats::run(raft.clone(), member.timing()));
+    tokio::spawn(heartbeats::run(raft.clone(), member.timing(), Arc::clone(&member.0.activity)));
     tokio::spawn(observe::follow_leadership(
         raft,
         group.clone(),
@@ -178,7 +179,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     tokio::spawn(disk::follow_disk(weak.clone(), directories, inventory, disk_sender));
     tokio::spawn(compaction::follow(weak.clone()));
     let longest = member.core().telemetry.longest_pause_seconds.clone();
-    tokio::spawn(pauses::measure(longest, stop.clone()));
+    tokio::spawn(pauses::measure(longest, Arc::clone(&member.0.activity), stop.clone()));
     tokio::spawn(boots::report(weak.clone(), boot));
     tokio::spawn(match_index::follow(weak.clone()));
     tokio::spawn(history::follow(weak.clone()));

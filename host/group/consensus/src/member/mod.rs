@@ -95,6 +95,8 @@ pub(crate) struct Inner {
     pub match_indexes: MatchIndexes,
     pub clock: parking_lot::Mutex<crate::clock::ClockState>,
     pub round_trips: RoundTrips,
+    /// Tells the measurement of pauses that a request has arrived, or that a heartbeat was sent.
+    pub activity: Arc<tokio::sync::Notify>,
     pub commit_times: CommitTimes,
     pub known_level: KnownLevel,
 }

@@ -10,6 +10,7 @@ use portolan_store::{Checkpointer, MemberId, Raft, Space};
 use portolan_types::{Message, message};
 use tokio::sync::watch;
 
+use crate::beat::next_beat;
 use crate::directory::Group;
 use crate::election::eligibility::may_campaign;
 use crate::error::addresses;
@@ -19,9 +20,6 @@ use crate::peers::Peers;
 
 /// How often the gauges are updated.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The interval between checks whether the Raft core has stopped. The checks are throttled because the core's metrics
-/// change with every message.
-const END_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Keeps `leadership` up to date until the Raft core ends.
 pub(crate) async fn follow_leadership(
@@ -135,16 +133,13 @@ pub(crate) async fn report_end(raft: Raft, checkpointer: Checkpointer, member: W
 }
 
 async fn core_ended(raft: &Raft) -> Message {
-    let mut metrics = raft.metrics();
-    loop {
-        if let Err(fatal) = &metrics.borrow_watched().running_state {
-            return Message::verbatim(fatal);
-        }
-        tokio::time::sleep(END_INTERVAL).await;
-        // A closed metrics channel means that the Raft core has panicked: a panic is not reported as an error.
-        if metrics.changed().await.is_err() {
-            return message!("group-panicked-log", "it panicked; the log names the place");
-        }
+    // Wait for the server's metrics to close, because the other metrics change with every message.
+    let mut server = raft.server_metrics();
+    while server.changed().await.is_ok() {}
+    match &raft.metrics().borrow_watched().running_state {
+        Err(fatal) => Message::verbatim(fatal),
+        // A panic is not reported as an error.
+        Ok(()) => message!("group-panicked-log", "it panicked; the log names the place"),
     }
 }
 
@@ -183,7 +178,7 @@ pub(crate) async fn follow_core(member: WeakMember) {
             keys.set(store.keys(space) as i64);
         }
         drop(member);
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep_until(next_beat(INTERVAL)).await;
     }
 }
 

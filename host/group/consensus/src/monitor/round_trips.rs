@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use portolan_store::MemberId;
 use tokio::time::Instant;
 
+use crate::beat::next_beat;
 use crate::member::{Member, WeakMember};
 
 /// How often the round trip to each member is measured.
@@ -57,7 +58,7 @@ pub(crate) async fn measure(member: WeakMember) {
             member.0.commit_times.clear();
         }
         drop(member);
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep_until(next_beat(INTERVAL)).await;
     }
 }
 

@@ -176,15 +176,18 @@ fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: wi
     });
 }
 
+/// The futures of rare requests are boxed. Otherwise their size would be added to the task of every message.
 async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
     match frame.kind {
         Hello::KIND => return reply(frame, |hello| hello_from(member, session, hello)).await,
         kind if !member.versions().speaks(frame.protocol) => return unknown(kind),
         // Only a caller without a certificate may join: one with a certificate already belongs to the group.
         Join::KIND if session.certificate.is_none() => {
-            return reply(frame, |join| member.membership().admit(join)).await;
+            return reply(frame, |join| Box::pin(member.membership().admit(join))).await;
         }
-        Welcome::KIND => return reply(frame, |welcome| enter(member, session, welcome)).await,
+        Welcome::KIND => {
+            return reply(frame, |welcome| Box::pin(enter(member, session, welcome))).await;
+        }
         _ => {}
     }
     if let Some(refusal) = session.refusal(member, frame) {
@@ -233,11 +236,17 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
             })
             .await
         }
-        SnapshotChunk::KIND => reply(frame, |chunk| receive_chunk(core, session, chunk)).await,
-        InstallSnapshot::KIND => reply(frame, |install| finish(member, session, install)).await,
-        PullSnapshot::KIND => reply(frame, |pull| send_chunk(member, session, pull)).await,
+        SnapshotChunk::KIND => {
+            reply(frame, |chunk| Box::pin(receive_chunk(core, session, chunk))).await
+        }
+        InstallSnapshot::KIND => {
+            reply(frame, |install| Box::pin(finish(member, session, install))).await
+        }
+        PullSnapshot::KIND => {
+            reply(frame, |pull| Box::pin(send_chunk(member, session, pull))).await
+        }
         RpcRequest::KIND => reply(frame, |question: RpcRequest| member.answer(question)).await,
-        Forward::KIND => reply(frame, |request| forwarded(member, request)).await,
+        Forward::KIND => reply(frame, |request| Box::pin(forwarded(member, request))).await,
         other => unknown(other),
     }
 }
@@ -316,8 +325,7 @@ async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Er
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,
-        // Box this future. Otherwise its size would be added to the task of every message from another member.
-        _ => Box::pin(member.lead(request)).await,
+        _ => member.lead(request).await,
     }
 }
 
