@@ -11,8 +11,8 @@ use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 use crate::journal::Journal;
 
-/// Log directives that limit some dependencies to errors, because the daemon reports their events in its own words.
-const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,rustls=error,sled=error";
+/// Log directives that quieten some dependencies, because the daemon reports their events in its own words.
+const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,rustls=error,rustls_platform_verifier=off,sled=error";
 
 /// Log targets of earlier releases, each with the module that replaced that crate. Directives may use either name.
 const FORMER_CRATES: [(&str, &str); 3] = [

@@ -104,3 +104,19 @@ async fn a_name_stays_with_its_wildcard_while_a_record_is_below_it() {
     want_accepted(&served.client(), ZONE, json!([record("@", "TXT", &["other"])])).await;
     served.answers("blog.shop.test", "A", &["192.0.2.1"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_stands_still_during_a_probe_says_that_it_is_overloaded() {
+    let (served, web) = (Served::start(&[ZONE]).await, Port::reserve());
+    let hanging = TcpListener::bind(("127.0.0.2", web.number())).await.unwrap();
+    let mut checked = site("127.0.0.2", &["default"]);
+    checked["check"] = json!({"type": "http", "port": web.number(), "timeout_ms": 2_000});
+    served.says("/api/v1/status", "overloaded", false).await;
+    served.put("sites/main", checked).await;
+
+    let _probe = hanging.accept().await.unwrap();
+    served.member.pause();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    served.member.resume();
+    served.says("/api/v1/status", "member 1 is overloaded", true).await;
+}

@@ -235,7 +235,7 @@ impl Adoption {
 
 pub(crate) fn proposer(snapshot: &SteeringSnapshot) -> Proposer {
     let services = snapshot.services.values().map(|it| &it.document);
-    Proposer::new(snapshot.all_sites(), snapshot.addresses(), services)
+    Proposer::new(snapshot.all_sites(), (*snapshot.addresses()).clone(), services)
 }
 
 /// Proposes services for the names that match `search`. A record set that an operator has defined overrides the

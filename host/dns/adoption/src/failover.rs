@@ -452,7 +452,7 @@ fn sites_for(
         return Err(SteeringError::invalid("servers", reason));
     }
     let (mut pool, mut found) =
-        (SitePool::new(snapshot.all_sites(), snapshot.addresses()), Vec::new());
+        (SitePool::new(snapshot.all_sites(), (*snapshot.addresses()).clone()), Vec::new());
     for (place, server) in spec.servers.iter().enumerate() {
         let index = pool.with_address(server.address, server.site.as_ref());
         found.push(

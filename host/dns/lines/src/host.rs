@@ -134,14 +134,24 @@ pub fn host_for(name: &DomainName) -> String {
 }
 
 /// Why a service cannot run at one of its sites that is given by a host name (such as a CDN) instead of addresses.
-/// `None` if there is no conflict.
-pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -> Option<Message> {
+/// `None` if there is no conflict. `sites_of` returns at least the sites of a service, and `named` the services that
+/// have a domain name.
+pub fn host_conflict<'a>(
+    service: &'a Service,
+    sites_of: impl Fn(&Service) -> Vec<&'a Site>,
+    named: impl Fn(&DomainName) -> Vec<&'a Service>,
+) -> Option<Message> {
     let own = service.domain().ok()?;
-    hosts_of(service, sites).find_map(|(site, host)| {
+    let hosts_behind = |name: &DomainName| {
+        // An earlier version of the service may have had another domain name.
+        let others = named(name).into_iter().filter(|it| it.name != service.name);
+        Vec::from_iter(others.flat_map(|it| hosts_of(it, sites_of(it))).map(|(_, host)| host))
+    };
+    hosts_of(service, sites_of(service)).find_map(|(site, host)| {
         let (name, code) = (&service.name, &site.code);
         let cause = if service.survivor.is_some() {
             message!("line-survivor-mode-not-support-sites", "is in survivor mode, which does not support sites with a `host`")
-        } else if leads_to(host, &own, sites, services) {
+        } else if leads_to(host, &own, hosts_behind) {
             message!("line-point-itself", "would point to itself: {host} leads to its own name, {own}")
         } else {
             return None;
@@ -152,27 +162,26 @@ pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -
 
 fn hosts_of<'a>(
     service: &'a Service,
-    sites: &'a [Site],
+    sites: Vec<&'a Site>,
 ) -> impl Iterator<Item = (&'a Site, &'a DomainName)> {
-    let runs = sites.iter().filter(|site| service.runs_at(&site.code));
+    let runs = sites.into_iter().filter(|site| service.runs_at(&site.code));
     runs.filter_map(|site| Some((site, &site.host.as_ref()?.name)))
 }
 
 /// Whether the domain name `start` is `end`, or leads to it through services whose sites are given by host names. Used
 /// to detect loops.
-fn leads_to(start: &DomainName, end: &DomainName, sites: &[Site], services: &[&Service]) -> bool {
+fn leads_to<'a>(
+    start: &'a DomainName,
+    end: &DomainName,
+    hosts_behind: impl Fn(&DomainName) -> Vec<&'a DomainName>,
+) -> bool {
     let (mut open, mut passed) = (vec![start], BTreeSet::new());
     while let Some(name) = open.pop() {
         if name == end {
             return true;
         }
         if passed.insert(name) {
-            // Compare the zone first, so that most services need not compute their domain.
-            let has_it = |it: &&&Service| {
-                name.is_within(&it.zone) && it.domain().is_ok_and(|domain| domain == *name)
-            };
-            let hosts = services.iter().filter(has_it);
-            open.extend(hosts.flat_map(|it| hosts_of(it, sites)).map(|it| it.1));
+            open.extend(hosts_behind(name));
         }
     }
     false
@@ -191,8 +200,10 @@ mod tests {
 
     fn service(record: &str, sites: Value) -> Service {
         let target = json!({ "sites": sites });
-        from_value(json!({"name": "s", "zone": "example.com", "record": record, "target": target}))
-            .unwrap()
+        from_value(
+            json!({"name": record, "zone": "example.com", "record": record, "target": target}),
+        )
+        .unwrap()
     }
 
     #[test]
@@ -231,7 +242,10 @@ mod tests {
     fn loops_and_survivor_mode_are_conflicts() {
         let sites = [site("a", "www.example.com"), site("b", "api.example.com")];
         let conflict = |service: &Service, others: &[&Service]| {
-            host_conflict(service, &sites, others).unwrap_or_default()
+            let named = |name: &DomainName| {
+                Vec::from_iter(others.iter().copied().filter(|it| it.domain().unwrap() == *name))
+            };
+            host_conflict(service, |_| sites.iter().collect(), named).unwrap_or_default()
         };
         assert!(conflict(&service("www", json!("all")), &[]).contains("point to itself"));
         let (mut www, api) = (service("www", json!(["b"])), service("api", json!(["a"])));

@@ -15,9 +15,9 @@ const WEB_PORTS: [u16; 2] = [80, 443];
 
 /// The existing services, sites and addresses against which a changed service is checked.
 pub struct Surroundings<'a> {
-    /// The stored services of the changed service's zone, including its own earlier version.
+    /// The stored services of the changed service's zone that are checked at its sites, and its own earlier version.
     pub services: &'a [&'a Service],
-    /// All sites.
+    /// The sites of the changed service.
     pub sites: &'a [Site],
     /// The known addresses of the sites.
     pub addresses: &'a SiteAddresses,

@@ -1,12 +1,13 @@
 //! The in-memory snapshot that every member keeps of the stored sites and services, their health, and which sites serve
 //! each line.
 
+mod affected;
 mod derived;
 mod excerpt;
 mod feed;
 mod health;
 mod service_health;
-mod services_by_site;
+mod service_index;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,20 +16,20 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use portolan_consensus::documents::{Stored, decode};
 use portolan_consensus::{Consistency, Member, Record, Space, WatchError};
-use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
+use portolan_dns::{DomainName, Family, LineCode, SiteCode, ZoneName};
 use portolan_health::Silence;
 use portolan_health::Verdict;
 use portolan_lines::targets::TargetId;
 use portolan_lines::{
     EvacuatedSite, Figures, LineVerdicts, MasterSites, Owners, PolicyStatus, Service, Site,
-    SiteAddresses,
+    SiteAddresses, host_conflict,
 };
 use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
 use self::derived::DerivedCache;
 pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
-use self::services_by_site::ServicesBySite;
+use self::service_index::ServiceIndex;
 use super::{DetectedAddresses, MergedActions, keys};
 use crate::error::SteeringError;
 use crate::{ClientTtls, NameDocument as _, WatchedZone};
@@ -80,7 +81,7 @@ pub struct SteeringSnapshot {
     /// that failed over together have identical documents, and share one decoded copy.
     pub last_owners: Option<(Bytes, Owners)>,
     /// [`Self::apply`] keeps this index up to date.
-    by_site: ServicesBySite,
+    index: ServiceIndex,
     derived: DerivedCache,
 }
 
@@ -288,11 +289,11 @@ impl SteeringSnapshot {
         record: Option<&Record>,
     ) -> Result<(), Message> {
         if let Some(before) = self.services.get(name) {
-            self.by_site.remove(name, &before.document);
+            self.index.remove(name, &before.document);
         }
         let updated = update(&mut self.services, name, key, record);
         if let Some(after) = self.services.get(name) {
-            self.by_site.insert(name, &after.document);
+            self.index.insert(name, &after.document);
         }
         updated
     }
@@ -313,11 +314,6 @@ impl SteeringSnapshot {
         let decoded = record.zip(self.owners.get(service));
         self.last_owners = decoded.map(|(record, it)| (record.value.clone(), it.document.clone()));
         Ok(())
-    }
-
-    /// The known addresses of all sites.
-    pub fn addresses(&self) -> SiteAddresses {
-        self.addresses_at(self.sites.values().map(|it| &it.document))
     }
 
     /// The known addresses of some sites.
@@ -375,7 +371,7 @@ impl SteeringSnapshot {
     pub fn services_at(&self, code: &SiteCode) -> Result<Vec<&Service>, SteeringError> {
         self.all_services().map(drop)?;
         let names =
-            BTreeSet::from_iter(self.by_site.at(code, true).chain(self.by_site.at(code, false)));
+            BTreeSet::from_iter(self.index.at(code, true).chain(self.index.at(code, false)));
         let services =
             names.into_iter().filter_map(|name| Some(&self.services.get(name)?.document));
         Ok(services.filter(|it| it.runs_at(code)).collect())
@@ -383,9 +379,25 @@ impl SteeringSnapshot {
 
     /// The services that run at a site and have a health check there.
     pub fn checked_services_at(&self, code: &SiteCode) -> impl Iterator<Item = &Service> {
-        let names = self.by_site.at(code, true);
+        let names = self.index.at(code, true);
         let services = names.filter_map(|name| Some(&self.services.get(name)?.document));
         services.filter(|it| it.check_at(code).is_some() && it.runs_at(code))
+    }
+
+    /// Why a service cannot run at one of its sites that has a host name, if it cannot.
+    pub fn host_conflict(&self, service: &Service) -> Option<Message> {
+        let named = |domain: &DomainName| {
+            self.index
+                .named(domain)
+                .filter_map(|it| Some(&self.services.get(it)?.document))
+                .collect()
+        };
+        host_conflict(service, |it| self.sites_of(it), named)
+    }
+
+    /// The sites that belong to a member of the group.
+    pub fn sites_with_members(&self) -> Vec<&Site> {
+        self.sites.values().map(|it| &it.document).filter(|it| it.member.is_some()).collect()
     }
 
     /// The weights of the sites that have one.

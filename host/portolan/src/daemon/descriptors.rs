@@ -4,6 +4,7 @@
 //! reserved for the Raft log and checkpoints, and for calls to members, nodes and providers.
 
 use nix::sys::resource::{Resource, getrlimit};
+use portolan_health::DescriptorShare;
 
 /// The minimum number of file descriptors reserved for uses other than HTTP connections. Capped at half of the
 /// process's limit.
@@ -31,9 +32,10 @@ pub(super) fn dns_connections() -> usize {
     open_files().div_ceil(8)
 }
 
-/// The upper bound on the health checks that run at the same time, whatever `checks.probes_at_once` says.
-pub(super) fn probes() -> usize {
-    (open_files() / 8).max(LEFT / 2)
+/// The descriptors of the health checks that run at the same time, whatever `checks.probes_at_once` says.
+pub(super) fn probes() -> DescriptorShare {
+    let files = open_files();
+    DescriptorShare { own: (files / 8).max(LEFT / 2), borrowed_below: files / 2 }
 }
 
 fn open_files() -> usize {

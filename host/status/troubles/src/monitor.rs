@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use portolan_alerts::AlarmOptions;
 use portolan_backup::Backups;
-use portolan_consensus::{Member, Worker};
+use portolan_consensus::{Member, Worker, next_beat};
 use portolan_nameserver::LinesView;
 use portolan_plugins::PluginTrust;
 use portolan_shards::{LagHistory, Shards};
@@ -18,7 +18,7 @@ use portolan_steering::{Steering, SteeringError};
 use portolan_timeline::Timeline;
 use portolan_types::{Trouble, now_ms};
 use prometheus::Registry;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::conditions::Conditions;
@@ -240,7 +240,7 @@ impl StatusMonitor {
     async fn notify(&self, term: CancellationToken, worker: Worker) {
         let notifying = async {
             let next_round = || async {
-                sleep(NOTIFY_INTERVAL).await;
+                sleep_until(next_beat(NOTIFY_INTERVAL)).await;
                 self.notifier.round(self.findings()).await
             };
             let (mut rounds, mut next) = (FuturesUnordered::new(), Box::pin(next_round()));

@@ -27,11 +27,11 @@ mod sites;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::{Consistency, Error, Feature, Member, Worker};
+use portolan_consensus::{Consistency, Error, Feature, Member, Worker, next_beat};
 use portolan_timeline::{Ledger, SHORT_GAP_MS};
 use portolan_types::{Trouble, TroubleKind, group_clock, now_ms};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::bulletin::Bulletin;
@@ -47,7 +47,7 @@ use self::shards::Shards;
 use self::sites::Sites;
 use crate::monitor::Domains;
 
-/// The shortest pause between two updates of the timeline. A slow update is followed by a longer pause, to leave most
+/// How often the timeline is updated. A slow update is followed by a longer pause, to leave most
 /// of the CPU to failovers.
 const INTERVAL: Duration = Duration::from_millis(500);
 const REST_FACTOR: u32 = 3;
@@ -180,7 +180,7 @@ impl Recorder {
                 // that the notifier sends each problem as its own alarm instead of waiting for an incident.
                 self.bulletin.send_replace((began, Arc::default()));
             }
-            sleep(INTERVAL.max(took * REST_FACTOR)).await;
+            sleep_until(next_beat(INTERVAL).max(Instant::now() + took * REST_FACTOR)).await;
         }
     }
 

@@ -1,6 +1,5 @@
 //! The section for DNS services.
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use portolan_access::{Scope, Target, Verb};
@@ -8,7 +7,7 @@ use portolan_api_types::dns::{KeepRecords, ServiceResource};
 use portolan_api_types::resource::NoOptions;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{Attributes, DomainName, InvalidField, ServiceName, ZoneName};
-use portolan_lines::{Service, Site, Target as ServiceTarget, host_conflict};
+use portolan_lines::{Service, Target as ServiceTarget};
 use portolan_types::{Message, Revision, ToMessage as _};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
@@ -261,16 +260,10 @@ impl Section for ServiceResource {
         changes: &'a [&'a EntryChange],
     ) -> SectionFuture<'a, Vec<(usize, InvalidField)>> {
         Box::pin(async move {
-            let store = &context.state.steering.store;
-            let sites = store.load_sites(Stale).await?;
-            let services = store.load_services(Stale).await?;
-            let sites = sites.into_iter().map(|it| it.document);
-            let sites: Vec<Site> = sites.filter(|it| it.host.is_some()).collect();
-            let services: Vec<&Service> = services.iter().map(|it| &it.document).collect();
-            let by_name = BTreeMap::from_iter(services.iter().map(|it| (it.name.as_str(), *it)));
+            let snapshot = context.state.steering.store.current_snapshot().await?;
             let conflicts = changes.iter().enumerate().filter_map(|(index, change)| {
-                let service = by_name.get(change.name.as_str())?;
-                let conflict = host_conflict(service, &sites, &services)?;
+                let service = snapshot.services.get(change.name.as_str())?;
+                let conflict = snapshot.host_conflict(&service.document)?;
                 Some((index, InvalidField::new("target", conflict)))
             });
             Ok(conflicts.collect())

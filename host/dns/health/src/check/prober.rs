@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+pub use self::descriptors::DescriptorShare;
+use self::descriptors::Descriptors;
 use self::timeout::{Expiry, within};
 use self::trust::Trust;
 use super::bounds::check_command_name;
@@ -20,9 +22,11 @@ use super::probe::{ProbeFailure, ProbeSetupError, Probed};
 use super::spec::{Check, CheckKind};
 
 mod command;
+mod descriptors;
 mod dial;
 mod icmp;
 mod request;
+mod status;
 mod timeout;
 mod trust;
 mod visitor;
@@ -46,6 +50,9 @@ pub struct ProbeOptions {
     pub probes_at_once: usize,
     /// The private networks that checks may reach; all if there is no list.
     pub private_networks: PrivateNetworks,
+    /// The daemon derives this from its limit of open files.
+    #[serde(skip)]
+    pub descriptors: DescriptorShare,
 }
 
 impl Default for ProbeOptions {
@@ -56,6 +63,7 @@ impl Default for ProbeOptions {
             // A silent server occupies a probe for its whole timeout. Thousands of them must not delay the others.
             probes_at_once: 16_384,
             private_networks: PrivateNetworks::default(),
+            descriptors: DescriptorShare::default(),
         }
     }
 }
@@ -72,6 +80,7 @@ struct Shared {
     /// probe of a target may not use them.
     reserved: usize,
     command_permits: Semaphore,
+    descriptors: Descriptors,
     private_networks: PrivateNetworks,
     /// When this member last discarded a probe, because it was too busy to follow it.
     overloaded_at: Mutex<Option<Instant>>,
@@ -90,6 +99,7 @@ impl Prober {
             permits: Semaphore::new(options.probes_at_once.clamp(1, Semaphore::MAX_PERMITS)),
             reserved: options.probes_at_once / 2,
             command_permits: Semaphore::new(COMMANDS_AT_ONCE),
+            descriptors: Descriptors::new(options.descriptors),
             private_networks: options.private_networks,
             overloaded_at: Mutex::default(),
         })))
@@ -119,6 +129,7 @@ impl Prober {
     pub fn may_overlap(&self, check: &Check) -> bool {
         !matches!(check.kind, CheckKind::Command { .. })
             && self.0.permits.available_permits() > self.0.reserved
+            && self.0.descriptors.are_plenty()
     }
 
     /// Whether this member has recently been too busy to tell a silent server from its own delay.
@@ -143,6 +154,7 @@ impl Prober {
             _ => None,
         };
         let _permit = self.0.permits.acquire().await;
+        let _descriptor = self.0.descriptors.take().await;
         let begun = Instant::now();
         match within(timeout, self.ask(address, &check.kind)).await {
             Ok(answer) => answer.map(|expires_ms| Probed { took: begun.elapsed(), expires_ms }),
@@ -163,18 +175,19 @@ impl Prober {
 
     /// Runs the probe. Returns when the server's certificate expires, if the server presented one.
     async fn ask(&self, address: IpAddr, kind: &CheckKind) -> Result<Option<u64>, ProbeFailure> {
+        // The rarer kinds are boxed, so that the state of each of thousands of plain probes stays small.
         match kind {
             CheckKind::Http(http) => request::ask(&self.0.trust, address, http).await,
             CheckKind::Tcp { port } => dial::connect(address, *port).await.map(|_| None),
             CheckKind::Tls { port, tls } => {
                 let stream = dial::connect(address, *port).await?;
                 let handshake = self.0.trust.handshake(stream, address, tls, None, &[]);
-                handshake.await.map(|it| trust::expires_ms(&it))
+                Box::pin(handshake).await.map(|it| trust::expires_ms(&it))
             }
-            CheckKind::Icmp => icmp::echo(address).await.map(|()| None),
+            CheckKind::Icmp => Box::pin(icmp::echo(address)).await.map(|()| None),
             CheckKind::Command { name } => match self.0.commands.get(name).map(Vec::as_slice) {
                 Some([program, arguments @ ..]) => {
-                    command::run(name, program, arguments, address).await.map(|()| None)
+                    Box::pin(command::run(name, program, arguments, address)).await.map(|()| None)
                 }
                 _ => Err(ProbeFailure::Unable(not_enabled(name))),
             },

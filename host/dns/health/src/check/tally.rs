@@ -4,6 +4,10 @@ use super::pace::Pace;
 use super::probe::{ProbeFailure, Probed};
 use super::state::TargetState;
 
+/// Regular probes are due at multiples of this many milliseconds. Thousands of targets then wake the member a hundred
+/// times a second, and not once for each probe.
+const BATCH_MS: u64 = 10;
+
 /// The result of one probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeOutcome {
@@ -114,8 +118,13 @@ impl Tally {
         };
         let permille = 900 + random % 201;
         let pause = pace.interval_ms(self.state).saturating_mul(permille) / 1_000;
-        let is_suspect = is_in_doubt && self.failures > 0;
-        heard_ms.saturating_add(if is_suspect { pause / 5 * 2 } else { pause })
+        if is_in_doubt && self.failures > 0 {
+            return heard_ms.saturating_add(pause / 5 * 2);
+        }
+        // Round towards the plain interval, so that the pause stays within its 10 %.
+        let due_ms = heard_ms.saturating_add(pause);
+        let due_ms = if permille < 1_000 { due_ms.saturating_add(BATCH_MS - 1) } else { due_ms };
+        due_ms - due_ms % BATCH_MS
     }
 
     /// The worst-case time to detect that a target has died, in milliseconds: it dies right after a probe, and all

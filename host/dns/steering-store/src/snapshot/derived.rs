@@ -1,20 +1,33 @@
 //! Caches the tables that take a pass over all sites or services to compute, until one of those changes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use portolan_dns::SiteCode;
 use portolan_lines::targets::{self, Targets};
-use portolan_lines::{Service, Site};
+use portolan_lines::{Service, Site, SiteAddresses};
 
 use super::{DocumentMap, SteeringSnapshot};
 use crate::DetectedAddresses;
 
 /// The tables of the snapshot that has asked last. A snapshot shares this cache with its clones and successors.
 #[derive(Clone, Default)]
-pub(super) struct DerivedCache(Arc<Mutex<Arc<Derived>>>);
+pub(super) struct DerivedCache {
+    tables: Arc<Mutex<Arc<Derived>>>,
+    /// The addresses are kept apart, because forecasts ask for those of changed copies. That must not evict the other
+    /// tables, which cost far more.
+    addresses: Arc<Mutex<Addresses>>,
+}
+
+/// The addresses of all sites, and the documents that they were taken from.
+#[derive(Default)]
+struct Addresses {
+    sites: DocumentMap<Site>,
+    detected: DocumentMap<DetectedAddresses>,
+    table: Arc<SiteAddresses>,
+}
 
 /// The tables, and the documents from which they are computed when they are first needed.
 #[derive(Default)]
@@ -29,7 +42,7 @@ struct Derived {
 
 impl SteeringSnapshot {
     fn derived(&self) -> Arc<Derived> {
-        let mut known = self.derived.0.lock();
+        let mut known = self.derived.tables.lock();
         if !(known.sites.ptr_eq(&self.sites)
             && known.services.ptr_eq(&self.services)
             && known.detected.ptr_eq(&self.detected))
@@ -67,22 +80,37 @@ impl SteeringSnapshot {
         }))
     }
 
-    /// The sites that share an address with this one, so that their health checks may fail with it. A site that shares
-    /// several addresses is listed several times.
-    pub(super) fn sites_beside(&self, site: &Site) -> Vec<SiteCode> {
-        let addresses = |site: &Site| {
-            self.addresses_at([site]).into_values().flatten().chain(site.check_address)
-        };
+    /// The known addresses of all sites.
+    pub fn addresses(&self) -> Arc<SiteAddresses> {
+        let mut known = self.derived.addresses.lock();
+        if !(known.sites.ptr_eq(&self.sites) && known.detected.ptr_eq(&self.detected)) {
+            let table = Arc::new(self.addresses_at(self.sites.values().map(|it| &it.document)));
+            *known =
+                Addresses { sites: self.sites.clone(), detected: self.detected.clone(), table };
+        }
+        Arc::clone(&known.table)
+    }
+
+    /// The addresses at which a site may be checked.
+    pub(super) fn checked_addresses(&self, site: &Site) -> impl Iterator<Item = IpAddr> + use<> {
+        self.addresses_at([site]).into_values().flatten().chain(site.check_address)
+    }
+
+    /// The sites that may be checked at one of these addresses.
+    pub(super) fn sites_at(
+        &self,
+        addresses: impl IntoIterator<Item = IpAddr>,
+    ) -> BTreeSet<SiteCode> {
         let derived = self.derived();
         let sites_at = derived.sites_at.get_or_init(|| {
             let mut sites_at = HashMap::<_, Vec<_>>::new();
             for site in self.sites.values().map(|it| &it.document) {
-                addresses(site)
-                    .for_each(|it| sites_at.entry(it).or_default().push(site.code.clone()));
+                for address in self.checked_addresses(site) {
+                    sites_at.entry(address).or_default().push(site.code.clone());
+                }
             }
             sites_at
         });
-        let sharing = addresses(site).filter_map(|it| sites_at.get(&it)).flatten();
-        sharing.filter(|it| **it != site.code).cloned().collect()
+        addresses.into_iter().filter_map(|it| sites_at.get(&it)).flatten().cloned().collect()
     }
 }

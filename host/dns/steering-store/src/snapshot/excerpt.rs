@@ -19,11 +19,12 @@ impl SteeringSnapshot {
         if self.sites.len() < MANY_SITES {
             return None;
         }
-        let mut codes = BTreeSet::from_iter(self.sites_beside(site));
+        // Sites that share an address may fail together.
+        let mut codes = self.sites_at(self.checked_addresses(site));
         codes.insert(site.code.clone());
-        let here = codes.iter().flat_map(|code| [true, false].map(|it| self.by_site.at(code, it)));
+        let here = codes.iter().flat_map(|code| [true, false].map(|it| self.index.at(code, it)));
         let mut names = BTreeSet::new();
-        for name in here.flatten().chain(self.by_site.of_databases()) {
+        for name in here.flatten().chain(self.index.of_databases()) {
             if names.insert(name) && names.len() * SHARE > self.services.len() {
                 return None;
             }
@@ -51,23 +52,23 @@ fn pick<'a, D: Clone>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use serde_json::{Value, json};
 
     use super::*;
 
-    fn put(snapshot: &mut SteeringSnapshot, key: String, document: Value) {
+    pub(crate) fn put(snapshot: &mut SteeringSnapshot, key: String, document: Value) {
         let stored = json!({"version": 1, "written_by": "", "document": document});
         snapshot.assume(&key, Some(stored.to_string().into()));
         assert_eq!(snapshot.unreadable.values().next(), None);
     }
 
-    fn add_site(snapshot: &mut SteeringSnapshot, code: &str, address: String) {
+    pub(crate) fn add_site(snapshot: &mut SteeringSnapshot, code: &str, address: String) {
         let site = json!({"code": code, "lines": ["default"], "addresses": {"ipv4": [address]}});
         put(snapshot, format!("{}{code}", crate::keys::SITES), site);
     }
 
-    fn add_service(snapshot: &mut SteeringSnapshot, name: &str, sites: Value) {
+    pub(crate) fn add_service(snapshot: &mut SteeringSnapshot, name: &str, sites: Value) {
         let service = json!({
             "name": name, "zone": "a.test", "record": name, "types": ["A"],
             "target": {"sites": sites}, "check": {"type": "tcp", "port": 80},

@@ -1,10 +1,11 @@
 //! Checks a service for conflicts with operator-defined records on its lines, and with sites that have a host name
 //! instead of addresses.
 
-use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::encode;
 use portolan_dns::{Desired, RecordType};
-use portolan_lines::{Service, Site, host_conflict, service_lines};
-use portolan_steering_store::{SteeringError, SteeringStore};
+use portolan_lines::{Service, Site, service_lines};
+use portolan_steering_store::{SteeringError, SteeringStore, keys};
 use portolan_types::{Message, message};
 
 /// The hint for an error in which an operator-defined (fixed) record conflicts with a service. It says that the record
@@ -51,30 +52,16 @@ pub(super) async fn check_hosts_of(
     if own.iter().all(|site| site.host.is_none()) {
         return Ok(());
     }
-    let (sites, snapshot) = (sites(store).await?, store.snapshot());
-    let others = snapshot.services.values().map(|it| &it.document);
-    let others: Vec<&Service> = others.filter(|it| it.name != service.name).collect();
-    let conflict = host_conflict(service, &sites, &others);
+    let conflict = store.current_snapshot().await?.host_conflict(service);
     conflict.map_or(Ok(()), |why| Err(SteeringError::invalid("target", why)))
 }
 
-/// Checks that a site's host name has no conflict with the services that run at the site.
+/// Checks that a site's host name has no conflict with the services that run at the site. The caller has just done a
+/// linearizable read, so this member's snapshot is current.
 pub(super) async fn check_host(store: &SteeringStore, site: &Site) -> Result<(), SteeringError> {
-    if store.current_snapshot().await?.services_at(&site.code)?.is_empty() {
-        return Ok(());
-    }
-    let mut sites = sites(store).await?;
-    sites.retain(|other| other.code != site.code);
-    sites.push(site.clone());
-    let services = store.load_services(Linearizable).await?;
-    let services: Vec<&Service> = services.iter().map(|it| &it.document).collect();
-    let mut there = services.iter().filter(|it| it.runs_at(&site.code));
-    let conflict = there.find_map(|service| host_conflict(service, &sites, &services));
+    let mut snapshot = store.current_snapshot().await?;
+    snapshot.assume(&keys::site(&site.code), Some(encode(site)));
+    let there = snapshot.services_at(&site.code)?;
+    let conflict = there.into_iter().find_map(|service| snapshot.host_conflict(service));
     conflict.map_or(Ok(()), |why| Err(SteeringError::invalid("host", why)))
-}
-
-/// Loads all sites with a local read. That is current enough, because every caller has just done a linearizable read.
-async fn sites(store: &SteeringStore) -> Result<Vec<Site>, SteeringError> {
-    let sites = store.load_sites(Stale).await?;
-    Ok(sites.into_iter().map(|it| it.document).collect())
 }

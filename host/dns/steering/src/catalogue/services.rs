@@ -369,8 +369,9 @@ impl Services {
             )));
         }
         if service.survivor.is_some() {
-            let sites = self.store.load_sites(Stale).await?;
-            let sites: Vec<_> = sites.iter().map(|it| &it.document).collect();
+            let snapshot = self.store.current_snapshot().await?;
+            let mut sites = snapshot.sites_of(service);
+            sites.extend(snapshot.sites_with_members());
             portolan_lines::uplinks::check_survivor(service, &sites, "survivor")?;
             txn = self.store.check_survivor_zone(txn, zone).await?;
             let binding = self.store.load_binding(&name, Linearizable).await?;

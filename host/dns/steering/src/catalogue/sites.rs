@@ -399,18 +399,15 @@ impl Sites {
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
         let member = &self.store.member;
         check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;
-        // Load the other sites only if this site has a Raft member assigned. They are needed only to check whether they
-        // share that member.
-        let sites = match site.member {
-            Some(_) => self.store.load_sites(Stale).await?,
-            None => Vec::new(),
-        };
-        let sites: Vec<&Site> = sites.iter().map(|it| &it.document).collect();
+        if site.member.is_none() && !uplinks::is_uplink(site, &[]) {
+            return Ok(());
+        }
+        let snapshot = self.store.current_snapshot().await?;
+        let sites = snapshot.sites_with_members();
         if !uplinks::is_uplink(site, &sites) {
             return Ok(());
         }
-        let services = self.store.load_services(Stale).await?;
-        let services: Vec<_> = services.iter().map(|it| &it.document).collect();
+        let services = Vec::from_iter(snapshot.all_services()?.map(|it| &it.document));
         uplinks::check_uplinks(site, &sites, &services)?;
         check_level(member, "via", true)
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use portolan_consensus::documents::encode;
+use portolan_consensus::documents::{Stored, encode};
 use portolan_dns::SiteCode;
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{FailBack, Owners, Service, line_news, moves};
@@ -30,6 +30,7 @@ struct Decision {
     text: Option<Bytes>,
     news: Vec<Message>,
     moved_to: Vec<SiteCode>,
+    is_postponed: bool,
 }
 
 impl Decision {
@@ -43,14 +44,16 @@ impl Decision {
             text: Some(encode(after)),
             news: line_news(before, after),
             moved_to: handed_over.flat_map(|moved| moved.to).collect(),
+            is_postponed: false,
         }
     }
 }
 
-/// Computes the store writes that reassign services' ISP lines to other sites. `foreseen` is the sites' expected health
+/// Computes the store writes that reassign the ISP lines of `services` to other sites. `foreseen` is the sites' expected health
 /// once the latest probe results are confirmed. A move is postponed unless both the current and the expected health
 /// call for it. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
-pub(crate) fn changed_owners(
+pub(crate) fn changed_owners<'a>(
+    services: impl IntoIterator<Item = &'a Stored<Service>>,
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,
     advices: &Advices,
@@ -59,8 +62,8 @@ pub(crate) fn changed_owners(
     let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
     let nobody = Owners::default();
     let (mut decided, mut decision, mut news) = (None, Decision::default(), Vec::new());
-    for (name, service) in &snapshot.services {
-        let service = &service.document;
+    for Stored { document: service, .. } in services {
+        let name = service.name.as_str();
         if service.target.is_of_nodes() {
             continue;
         }
@@ -74,15 +77,16 @@ pub(crate) fn changed_owners(
                 && snapshot.patience_s(service) == snapshot.patience_s(other)
         }) {
             let mut after = health_view.assign(service, before, advices.of(name));
-            if let Some(foreseen) = foreseen.filter(|_| after != *before) {
-                let foreseen = foreseen.assign(service, before, advices.of(name));
-                writes.is_postponed |= postpone(before, &mut after, &foreseen);
-            }
+            let is_postponed = foreseen.filter(|_| after != *before).is_some_and(|foreseen| {
+                postpone(before, &mut after, &foreseen.assign(service, before, advices.of(name)))
+            });
             if !leaves_out {
                 after.leave_nothing_out();
             }
-            (decided, decision) = (Some((service, before)), Decision::new(before, &after));
+            decided = Some((service, before));
+            decision = Decision { is_postponed, ..Decision::new(before, &after) };
         }
+        writes.postponed.extend(decision.is_postponed.then(|| name.to_owned()));
         if decision.text.is_some() {
             let mode = Mode::of(snapshot.is_watched(&service.zone));
             news.extend(decision.news.iter().map(|it| (service, mode.mark(it.clone()))));

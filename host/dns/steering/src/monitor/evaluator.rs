@@ -1,14 +1,12 @@
 //! The leader's health loop. It collects the members' check results, and stores which targets are up (for the voters
 //! and on each line) and which sites serve the lines.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use portolan_consensus::{Feature, Space, Txn, Worker};
-use portolan_dns::{LineCode, SiteCode};
-use portolan_lines::SiteState;
+use portolan_dns::SiteCode;
 use portolan_lines::targets::Targets;
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
 use portolan_types::{Message, Revision, now_ms};
@@ -22,6 +20,7 @@ use crate::monitor::line_verdicts::{LineJudge, next_return_ms};
 use crate::monitor::meter::HealthMeter;
 use crate::monitor::polling::MemberViews;
 use crate::monitor::recorder::record_lines;
+use crate::monitor::reports::MemberReports;
 use crate::monitor::verdicts::changed_verdicts;
 use crate::policies::{Advices, Policies};
 
@@ -51,6 +50,8 @@ struct AssignmentCache {
     /// sites. It is kept to detect when this changes.
     leaves_out: bool,
     advices: Advices,
+    /// The services whose move was postponed at the last assignment.
+    postponed: Vec<String>,
 }
 
 /// The result of evaluating the health checks: the documents to write to the store, and the events that report those
@@ -63,9 +64,9 @@ pub(crate) struct Writes {
     pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that ISP lines are moved to.
     pub(crate) moved_to: Vec<SiteCode>,
-    /// Whether moving an ISP line to another site was postponed and left out of these writes. A move waits while
+    /// The services for which moving an ISP line was postponed and left out of these writes. A move waits while
     /// unconfirmed probe results could still change it.
-    pub(crate) is_postponed: bool,
+    pub(crate) postponed: Vec<String>,
 }
 
 /// Turns the members' observations into verdicts and assignments of lines to sites, for one term of this member as
@@ -98,7 +99,8 @@ impl Evaluator<'_> {
                 let _ = timeout(pause - least, self.monitor.target_changed.notified()).await;
             }
         };
-        term.run_until_cancelled(join(evaluating, record_lines(self))).await;
+        let measuring = self.meter.follow(&self.monitor.store);
+        term.run_until_cancelled(join3(evaluating, record_lines(self), measuring)).await;
         self.meter.clear();
         *self.monitor.reports.lock() = None;
     }
@@ -138,28 +140,49 @@ impl Evaluator<'_> {
             }
             cache.judges_lines = judges_lines;
         }
-        let leaves_out = store.member.has_feature(Feature::AddressHealth);
-        let is_current = now_ms() < cache.again_ms && leaves_out == cache.leaves_out;
-        let advices = self.policies.advices();
-        if snapshot.has_same_decisions(&cache.snapshot) && is_current && advices.is(&cache.advices)
+        self.assign(&snapshot, &reports, cache).await
+    }
+
+    /// Assigns the lines of the services for which anything has changed, and stores the result.
+    async fn assign(
+        &self,
+        snapshot: &SteeringSnapshot,
+        reports: &MemberReports,
+        cache: &mut AssignmentCache,
+    ) -> Result<(), SteeringError> {
+        let leaves_out = self.monitor.store.member.has_feature(Feature::AddressHealth);
+        let (advices, now_ms) = (self.policies.advices(), now_ms());
+        let is_current =
+            now_ms < cache.again_ms && leaves_out == cache.leaves_out && advices.is(&cache.advices);
+        if is_current && snapshot.has_same_decisions(&cache.snapshot) && cache.postponed.is_empty()
         {
             cache.is_settled = true;
             return Ok(());
         }
+        let affected =
+            is_current.then(|| snapshot.services_affected_since(&cache.snapshot, &cache.targets));
+        // The services that are not decided now still need their next decision in time.
+        let (services, latest_ms) = match affected.flatten() {
+            Some(mut names) => {
+                names.extend(cache.postponed.iter().map(String::as_str));
+                let services = names.into_iter().filter_map(|it| snapshot.services.get(it));
+                (Vec::from_iter(services), cache.again_ms)
+            }
+            None => (Vec::from_iter(snapshot.services.values()), u64::MAX),
+        };
         let addresses = snapshot.addresses();
-        let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        let foreseen = foreseen(&snapshot, &reports, health_view.now_ms);
-        let foreseen =
-            foreseen.as_ref().map(|it| SnapshotHealth::new(it, &addresses, health_view.now_ms));
-        let owners = changed_owners(&health_view, foreseen.as_ref(), &advices, leaves_out);
-        let latest_ms = if owners.is_postponed { 0 } else { u64::MAX };
+        let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
+        let foreseen = foreseen(snapshot, reports, now_ms);
+        let foreseen = foreseen.as_ref().map(|it| SnapshotHealth::new(it, &addresses, now_ms));
+        let mut owners =
+            changed_owners(services, &health_view, foreseen.as_ref(), &advices, leaves_out);
+        let postponed = std::mem::take(&mut owners.postponed);
         self.write(owners).await?;
-        (cache.leaves_out, cache.advices) = (leaves_out, advices);
-        cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms)
-            .min(next_return_ms(&snapshot, &cache.targets, health_view.now_ms))
+        (cache.leaves_out, cache.advices, cache.postponed) = (leaves_out, advices, postponed);
+        cache.again_ms = next_decision_ms(snapshot, &cache.targets, now_ms)
+            .min(next_return_ms(snapshot, &cache.targets, now_ms))
             .min(latest_ms);
-        cache.snapshot = (*snapshot).clone();
-        self.measure(&health_view);
+        cache.snapshot = snapshot.clone();
         Ok(())
     }
 
@@ -178,21 +201,6 @@ impl Evaluator<'_> {
             (cache.targets, cache.patience) = (after.purposes(), None);
         }
         Ok(after)
-    }
-
-    fn measure(&self, health_view: &SnapshotHealth<'_>) {
-        let snapshot = health_view.snapshot;
-        let sites = snapshot.sites.values().map(|it| &it.document);
-        let states: Vec<SiteState> = sites.map(|site| health_view.state(site)).collect();
-        let mut owned: BTreeMap<(&SiteCode, &LineCode), i64> = BTreeMap::new();
-        for owners in snapshot.owners.values() {
-            for (line, families) in owners.document.lines.iter() {
-                for code in families.values().flat_map(|owner| &owner.sites) {
-                    *owned.entry((code, line)).or_default() += 1;
-                }
-            }
-        }
-        self.meter.sites(&states, &owned);
     }
 
     pub(crate) async fn write(

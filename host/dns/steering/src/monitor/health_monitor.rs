@@ -149,7 +149,7 @@ impl HealthMonitor {
 
     /// Whether this member has recently abstained on a silent target, because it was too busy to follow the probe.
     pub fn is_overloaded(&self) -> bool {
-        self.prober.is_overloaded()
+        self.visitor().is_some_and(Prober::is_overloaded)
     }
 
     /// This member's last scheduled result for a target: `Ok` with the time it was last up, or `Err` with why it is
@@ -259,7 +259,8 @@ impl TargetProber for HealthMonitor {
             }
             Target::Member(id) if *id == member.id() => {}
             Target::Member(id) => {
-                let asked = member.ask(*id, HERE, Vec::new(), timeout);
+                // The request is boxed, or its size would be part of every probe of a server.
+                let asked = Box::pin(member.ask(*id, HERE, Vec::new(), timeout));
                 asked.await.map_err(|error| match began.elapsed() < timeout / 2 {
                     true => ProbeFailure::Down(error.to_message()),
                     false => ProbeFailure::Silent(error.to_message()),

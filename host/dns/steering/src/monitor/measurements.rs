@@ -24,7 +24,10 @@ impl Measurements {
     /// Records the result of a probe. `passed` is `None` if the probe failed.
     pub(crate) fn record(&self, id: &TargetId, passed: Option<&Probed>, at_ms: u64) {
         let mut all = self.0.lock();
-        let known = all.entry(id.clone()).or_default();
+        let known = match all.get_mut(id) {
+            Some(known) => known,
+            None => all.entry(id.clone()).or_default(),
+        };
         known.passes_since_ms = passed.map(|_| known.passes_since_ms.unwrap_or(at_ms));
         if let Some(Probed { took, expires_ms }) = passed {
             known.response_ms.add(at_ms, took.as_micros() as f32 / 1_000.0);

@@ -4,6 +4,7 @@
 //! starts on its own connection. The first success cancels the other probes. While the target is unresponsive, one
 //! extra probe runs with a much longer timeout. It tells a slow server from a dead one.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -53,8 +54,12 @@ impl ProbeLoop<'_> {
         // The next regular probe starts at `due`. Another target's probe loop may ask for an earlier probe, which is
         // rate-limited: it never starts before `soonest`.
         let (mut due, mut soonest) = (Instant::now(), Instant::now());
+        let (mut ended, mut timer) = (pin!(end.cancelled()), pin!(sleep_until(due)));
         loop {
             let (is_idle, has_room) = (under_way.is_empty(), under_way.len() < watch.at_once());
+            if timer.deadline() != due {
+                timer.as_mut().reset(due);
+            }
             tokio::select! {
                 biased;
                 Some((attempt, result)) = under_way.next() => {
@@ -79,9 +84,9 @@ impl ProbeLoop<'_> {
                         due = now + Duration::from_millis(pause_ms);
                     }
                 }
-                Some(result) = late.next() => watch.record_late(result.is_ok(), Instant::now()),
-                () = end.cancelled(), if is_idle => return,
-                () = sleep_until(due), if has_room && !end.is_cancelled() => {
+                Some(result) = late.next(), if !late.is_empty() => watch.record_late(result.is_ok(), Instant::now()),
+                () = &mut ended, if is_idle => return,
+                () = &mut timer, if has_room && !end.is_cancelled() => {
                     let now = Instant::now();
                     let attempt = watch.begin(vantage, now, !is_idle);
                     (due, soonest) = (attempt.overdue_at, now + (attempt.overdue_at - now) / 2);
@@ -96,7 +101,7 @@ impl ProbeLoop<'_> {
                     }
                     under_way.push(async move { (attempt, prober.probe(target, attempt.timeout).await) });
                 }
-                () = bell.notified(), if is_idle && watch.is_up() => due = due.min(soonest),
+                () = bell.notified(), if vantage.is_some() && is_idle && watch.is_up() => due = due.min(soonest),
             }
         }
     }

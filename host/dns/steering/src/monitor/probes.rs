@@ -32,11 +32,6 @@ pub trait Probes: Send + Sync {
     fn may_overlap(&self, _check: &Check) -> bool {
         false
     }
-
-    /// Whether this member has recently been too busy to judge probes. See [`Prober::is_overloaded`].
-    fn is_overloaded(&self) -> bool {
-        false
-    }
 }
 
 #[async_trait]
@@ -56,9 +51,5 @@ impl Probes for Prober {
 
     fn may_overlap(&self, check: &Check) -> bool {
         Prober::may_overlap(self, check)
-    }
-
-    fn is_overloaded(&self) -> bool {
-        Prober::is_overloaded(self)
     }
 }

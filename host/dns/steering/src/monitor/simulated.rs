@@ -141,7 +141,13 @@ impl<'a> SimulatedGroup<'a> {
         if !self.snapshot.has_same_decisions(&self.decided) {
             let addresses = self.snapshot.addresses();
             let health = SnapshotHealth::new(&self.snapshot, &addresses, self.now_ms);
-            self.store(changed_owners(&health, None, &Advices::default(), true));
+            self.store(changed_owners(
+                health.snapshot.services.values(),
+                &health,
+                None,
+                &Advices::default(),
+                true,
+            ));
             self.decided = self.snapshot.clone();
         }
     }

@@ -108,7 +108,13 @@ impl Leader {
         self.store(writes);
         let addresses = self.snapshot.addresses();
         let health_view = SnapshotHealth::new(&self.snapshot, &addresses, self.now_ms);
-        let owners = changed_owners(&health_view, None, &crate::policies::Advices::default(), true);
+        let owners = changed_owners(
+            health_view.snapshot.services.values(),
+            &health_view,
+            None,
+            &crate::policies::Advices::default(),
+            true,
+        );
         self.store(owners);
         written
     }

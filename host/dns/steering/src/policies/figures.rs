@@ -52,8 +52,7 @@ impl Policies {
                 return Err(SteeringError::Precondition(text));
             }
             let (service, key) = (&stored.document, keys::figures(&name));
-            let sites = store.load_sites(Stale).await?.into_iter();
-            let sites = Vec::from_iter(sites.map(|it| it.document));
+            let sites = store.load_sites_of(service, Stale).await?;
             let codes = sites.iter().map(|it| it.code.clone());
             let codes = Vec::from_iter(codes.filter(|code| service.is_regular(code)));
             let current = store.load::<Figures>(&key, Stale).await?;

@@ -16,7 +16,7 @@ use super::SurvivorSupervisor;
 pub(super) struct OwnChecks<'a> {
     supervisor: &'a SurvivorSupervisor,
     snapshot: Arc<SteeringSnapshot>,
-    addresses: SiteAddresses,
+    addresses: Arc<SiteAddresses>,
 }
 
 impl<'a> OwnChecks<'a> {

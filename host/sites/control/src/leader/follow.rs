@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use portolan_consensus::Worker;
+use portolan_consensus::{Worker, next_beat};
 use portolan_site_model::{ClusterName, Followers, SitesError};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use crate::sites::Sites;
 
@@ -32,7 +32,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
                 worker.report(&exchange(sites).await.map(|it| latest.send_replace(it)));
             }
             let pause = if latest.borrow().is_empty() { RARELY } else { OFTEN };
-            sleep(pause).await;
+            sleep_until(next_beat(pause)).await;
         }
     };
     let handovers = async {

@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_consensus::Revision;
+use portolan_consensus::{Revision, next_beat};
 use portolan_steering_store::SteeringSnapshot;
 use portolan_timeline::{HEAD, SPACE};
 use portolan_types::now_ms;
-use tokio::time::sleep;
+use tokio::time::sleep_until;
 
 use super::INTERVAL;
 use crate::monitor::Domains;
@@ -64,7 +64,7 @@ impl Inheritance {
                     *kept = Some((snapshot, recorded));
                 }
             }
-            sleep(INTERVAL).await;
+            sleep_until(next_beat(INTERVAL)).await;
         }
     }
 }

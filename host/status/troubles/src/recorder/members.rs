@@ -124,11 +124,8 @@ fn place(snapshot: &SteeringSnapshot, id: MemberId, address: &str) -> String {
     let named = sites.find(|it| it.member == Some(id) || it.other_members.contains(&id));
     let by_address = || {
         let ip: IpAddr = host.parse().ok()?;
-        snapshot
-            .addresses()
-            .into_iter()
-            .find(|(_, all)| all.contains(&ip))
-            .map(|((code, _), _)| code)
+        let addresses = snapshot.addresses();
+        addresses.iter().find(|(_, all)| all.contains(&ip)).map(|((code, _), _)| code.clone())
     };
     let site = named.map(|it| it.code.clone()).or_else(by_address);
     site.as_ref().map_or(host, |it| it.as_str()).to_ascii_lowercase()

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::{Member, MemberId};
+use portolan_consensus::{Member, MemberId, next_beat};
 use portolan_types::now_ms;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 /// How often a member saves to disk the last time at which it knew of a leader. After a restart, this shows how long
 /// monitoring was down. The file is not synced, because a stale time only overstates that gap.
@@ -89,7 +89,7 @@ impl Presence {
                 }));
                 written_ms = until_ms;
             }
-            if matches!(timeout(INTERVAL, leadership.changed()).await, Ok(Err(_))) {
+            if matches!(timeout_at(next_beat(INTERVAL), leadership.changed()).await, Ok(Err(_))) {
                 return std::future::pending().await;
             }
         }

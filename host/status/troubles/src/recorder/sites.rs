@@ -70,16 +70,18 @@ impl Sites {
             passing.entry(code.to_owned()).and_modify(|it| *it = at_ms.max(*it)).or_insert(at_ms);
         }
 
+        let mut last_service_down_ms = BTreeMap::<String, u64>::new();
+        for open in ledger.open_of(ServiceDown, "") {
+            let (code, _) = failing(snapshot, ServiceDown, &open.subject);
+            let since_ms = last_service_down_ms.entry(code.to_owned()).or_default();
+            *since_ms = open.since_ms.max(*since_ms);
+        }
         for site in sites() {
             let subject = Subject(SubjectKind::Site, site.code.to_string());
             let is_planned = matches!(view.intent(site), Intent::Draining | Intent::ForcedDown);
             let (code, health) = (site.code.as_str(), view.observed(site));
-            let of_services = || {
-                let here = ledger
-                    .open_of(ServiceDown, "")
-                    .filter(|it| it.subject.rsplit(' ').next() == Some(code));
-                (health == Some(Health::Down)).then(|| here.map(|it| it.since_ms).max())?
-            };
+            let of_services =
+                || last_service_down_ms.get(code).copied().filter(|_| health == Some(Health::Down));
             let (was, down_ms) = (
                 ledger.last_change(&subject),
                 ledger.open(SiteDown, code).map(|it| it.since_ms).or_else(of_services),

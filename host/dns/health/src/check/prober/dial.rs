@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 use portolan_types::{Message, ToMessage as _, message};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use crate::check::probe::ProbeFailure;
 
@@ -13,9 +13,35 @@ const ROUTE_PORT: u16 = 9;
 
 /// Opens a new connection.
 pub(super) async fn connect(address: IpAddr, port: u16) -> Result<TcpStream, ProbeFailure> {
-    let stream =
-        TcpStream::connect((address, port)).await.map_err(|error| unreachable(address, &error))?;
-    match is_self_connected(&stream) {
+    connect_with(socket_for(address)?, address, port).await
+}
+
+/// Opens a new connection on which the caller sends at once. The last packet of the TCP handshake then carries that
+/// data, which saves both sides a packet.
+pub(super) async fn connect_to_speak(
+    address: IpAddr,
+    port: u16,
+) -> Result<TcpStream, ProbeFailure> {
+    let socket = socket_for(address)?;
+    // Ignore a failure: the connection works without the option.
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(&socket).set_tcp_quickack(false);
+    connect_with(socket, address, port).await
+}
+
+fn socket_for(address: IpAddr) -> Result<TcpSocket, ProbeFailure> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    socket.map_err(|error| unreachable(address, &error))
+}
+
+async fn connect_with(
+    socket: TcpSocket,
+    address: IpAddr,
+    port: u16,
+) -> Result<TcpStream, ProbeFailure> {
+    let connected = socket.connect((address, port).into()).await;
+    let stream = connected.map_err(|error| unreachable(address, &error))?;
+    match is_self_connected(&stream, port) {
         true => Err(ProbeFailure::Down(message!("check-connection-refused", "connection refused"))),
         false => Ok(stream),
     }
@@ -23,8 +49,8 @@ pub(super) async fn connect(address: IpAddr, port: u16) -> Result<TcpStream, Pro
 
 /// Whether a socket is connected to itself. A socket that connects to its own host may get the destination port as its
 /// source port, and TCP then connects it although nobody listens (simultaneous open, RFC 9293 §3.5).
-fn is_self_connected(stream: &TcpStream) -> bool {
-    matches!((stream.local_addr(), stream.peer_addr()), (Ok(own), Ok(peer)) if own == peer)
+fn is_self_connected(stream: &TcpStream, port: u16) -> bool {
+    stream.local_addr().is_ok_and(|own| own.port() == port && stream.peer_addr().ok() == Some(own))
 }
 
 /// Decides whether an error in reaching `address` is the target's fault or this host's. An error counts as this host's

@@ -1,9 +1,11 @@
 //! HTTP checks: one request over one connection.
 
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use http::header::{ACCEPT, CONNECTION, HOST, USER_AGENT};
 use http::uri::Authority;
 use http::{Request, StatusCode};
@@ -12,9 +14,10 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use portolan_types::{Message, message};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 
-use super::dial::{connect, words};
+use super::dial::{connect_to_speak, words};
+use super::status;
 use super::trust::Trust;
 use crate::check::probe::ProbeFailure;
 use crate::check::spec::{HttpCheck, Method};
@@ -22,7 +25,7 @@ use crate::check::spec::{HttpCheck, Method};
 /// How many bytes of a response body are read at most.
 pub(super) const MAX_BODY: usize = 64 * 1024;
 /// How many bytes of a response's status line and headers are read at most.
-const MAX_HEAD: usize = 64 * 1024;
+pub(super) const MAX_HEAD: usize = 64 * 1024;
 pub(super) const AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
 
 pub(super) async fn ask(
@@ -30,17 +33,33 @@ pub(super) async fn ask(
     address: IpAddr,
     check: &HttpCheck,
 ) -> Result<Option<u64>, ProbeFailure> {
+    let mut stream = connect_to_speak(address, check.port).await?;
+    let Some(tls) = &check.tls else {
+        return converse(&mut stream, address, check).await.map(|()| None);
+    };
+    Box::pin(async {
+        let host = check.host.as_deref().and_then(bare_host);
+        let mut stream =
+            trust.handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"]).await?;
+        let expires_ms = super::trust::expires_ms(&stream);
+        let result = converse(&mut stream, address, check).await;
+        // Some servers log an error if TLS is not closed in order. The result does not depend on it.
+        let _ = stream.shutdown().now_or_never();
+        result.map(|()| expires_ms)
+    })
+    .await
+}
+
+/// Sends the check's request over an open connection, and judges the answer.
+async fn converse(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    address: IpAddr,
+    check: &HttpCheck,
+) -> Result<(), ProbeFailure> {
     let request = request(address, check)?;
-    let stream = connect(address, check.port).await?;
-    match &check.tls {
-        None => exchange(stream, request, |it| judge(it, check)).await.map(|()| None),
-        Some(tls) => {
-            let host = check.host.as_deref().and_then(bare_host);
-            let stream =
-                trust.handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"]).await?;
-            let expires_ms = super::trust::expires_ms(&stream);
-            exchange(stream, request, |it| judge(it, check)).await.map(|()| expires_ms)
-        }
+    match &check.body {
+        None => check_status(status::ask(stream, request).await?, check),
+        Some(wanted) => Box::pin(exchange(stream, request, |it| judge(it, check, wanted))).await,
     }
 }
 
@@ -111,11 +130,12 @@ pub(super) async fn exchange<T, F: Future<Output = Result<T, ProbeFailure>>>(
     }
 }
 
-async fn judge(response: http::Response<Incoming>, check: &HttpCheck) -> Result<(), ProbeFailure> {
+async fn judge(
+    response: http::Response<Incoming>,
+    check: &HttpCheck,
+    wanted: &str,
+) -> Result<(), ProbeFailure> {
     check_status(response.status(), check)?;
-    let Some(wanted) = &check.body else {
-        return Ok(());
-    };
     let found =
         holds(response.into_body(), wanted.as_bytes()).await.map_err(|error| broken(&error))?;
     match found {
@@ -166,19 +186,29 @@ async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> 
 
 fn broken(error: &hyper::Error) -> ProbeFailure {
     let source = std::error::Error::source(error);
-    let io = source.and_then(|source| source.downcast_ref::<io::Error>());
-    let ended = io.is_some_and(|io| io.kind() == ErrorKind::UnexpectedEof)
-        || error.is_incomplete_message()
-        || error.is_canceled();
-    ProbeFailure::Down(match io {
-        _ if ended => message!(
-            "check-connection-closed-before-whole-answer",
-            "connection closed before a whole answer"
-        ),
-        Some(io) => words(io),
-        None if error.is_parse() => {
-            message!("check-not-http-answer", "not an HTTP answer: {error}")
-        }
-        None => Message::verbatim(error),
-    })
+    match source.and_then(|source| source.downcast_ref::<io::Error>()) {
+        _ if error.is_incomplete_message() || error.is_canceled() => closed_early(),
+        Some(io) => broken_connection(io),
+        None if error.is_parse() => not_http(error),
+        None => ProbeFailure::Down(Message::verbatim(error)),
+    }
+}
+
+pub(super) fn broken_connection(error: &io::Error) -> ProbeFailure {
+    match error.kind() {
+        ErrorKind::UnexpectedEof => closed_early(),
+        _ => ProbeFailure::Down(words(error)),
+    }
+}
+
+pub(super) fn closed_early() -> ProbeFailure {
+    ProbeFailure::Down(message!(
+        "check-connection-closed-before-whole-answer",
+        "connection closed before a whole answer"
+    ))
+}
+
+pub(super) fn not_http(error: impl Display) -> ProbeFailure {
+    let error = error.to_string();
+    ProbeFailure::Down(message!("check-not-http-answer", "not an HTTP answer: {error}"))
 }

@@ -2,7 +2,7 @@
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
-use portolan_lines::{Service, Site, Surroundings, beyond_its_zone};
+use portolan_lines::{Service, Surroundings, beyond_its_zone};
 use portolan_steering_store::SteeringError;
 use portolan_types::message;
 
@@ -17,10 +17,9 @@ impl Services {
         service: &Service,
         before: Option<&Service>,
     ) -> Result<Option<InvalidField>, SteeringError> {
-        let sites = self.store.load_sites(Stale).await?;
-        let sites: Vec<Site> = sites.into_iter().map(|it| it.document).collect();
-        let snapshot = self.store.snapshot();
-        let others = snapshot.services.values().map(|it| &it.document);
+        let (sites, snapshot) =
+            (self.store.load_sites_of(service, Stale).await?, self.store.snapshot());
+        let others = sites.iter().flat_map(|it| snapshot.checked_services_at(&it.code));
         let others = others.filter(|it| it.zone == service.zone && it.name != service.name);
         let around = Surroundings {
             services: &Vec::from_iter(others.chain(before)),

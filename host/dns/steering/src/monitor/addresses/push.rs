@@ -77,8 +77,8 @@ impl AddressTracker {
         let names = update.hostnames.iter().flatten().cloned();
         let (mut own, others): (Vec<_>, Vec<_>) = names.partition(|it| begins_with(it, code));
         if !others.is_empty() {
-            let services = self.store.load_services(Stale).await?;
-            let here = services.iter().map(|it| &it.document).filter(|it| it.runs_at(code));
+            let snapshot = self.store.current_snapshot().await?;
+            let here = snapshot.services_at(code)?.into_iter();
             own.extend(here.filter_map(|it| it.domain().ok()).filter(|it| others.contains(it)));
         }
         Ok(own)

@@ -1,8 +1,8 @@
-//! An index from each site to the services that may run there. Without it, every question about one site would take a
+//! An index of the services by site and by domain name. Without it, every question about one site or name would take a
 //! pass over all services.
 
 use imbl::OrdSet;
-use portolan_dns::SiteCode;
+use portolan_dns::{DomainName, SiteCode};
 use portolan_lines::Service;
 
 /// A heading under which services are indexed.
@@ -14,13 +14,15 @@ enum Heading {
     Site { code: SiteCode, is_checked: bool },
     /// The services that point to a database or follow one, which can be at any site.
     Database,
+    /// The services that have a domain name.
+    Domain(DomainName),
 }
 
-/// The names of the services, by the sites at which they may run. Cheap to clone.
+/// The names of the services, by the sites at which they may run and by their domain names. Cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct ServicesBySite(OrdSet<(Heading, String)>);
+pub(super) struct ServiceIndex(OrdSet<(Heading, String)>);
 
-impl ServicesBySite {
+impl ServiceIndex {
     pub(super) fn insert(&mut self, name: &str, service: &Service) {
         self.0.extend(headings(service).into_iter().map(|it| (it, name.to_owned())));
     }
@@ -42,6 +44,11 @@ impl ServicesBySite {
         self.under(Heading::Database)
     }
 
+    /// The services that have this domain name.
+    pub(super) fn named(&self, domain: &DomainName) -> impl Iterator<Item = &str> {
+        self.under(Heading::Domain(domain.clone()))
+    }
+
     fn under(&self, heading: Heading) -> impl Iterator<Item = &str> {
         let from = self.0.range((heading.clone(), String::new())..);
         from.take_while(move |entry| entry.0 == heading).map(|entry| entry.1.as_str())
@@ -57,6 +64,7 @@ fn headings(service: &Service) -> Vec<Heading> {
     };
     let needs_database = service.target.is_of_nodes() || service.followed().is_some();
     headings.extend(needs_database.then_some(Heading::Database));
+    headings.extend(service.domain().map(Heading::Domain));
     headings
 }
 
@@ -75,8 +83,8 @@ mod tests {
 
     #[test]
     fn a_service_is_found_at_its_current_sites_only() {
-        let mut index = ServicesBySite::default();
-        let at = |index: &ServicesBySite, code: &str, is_checked| {
+        let mut index = ServiceIndex::default();
+        let at = |index: &ServiceIndex, code: &str, is_checked| {
             Vec::from_iter(index.at(&SiteCode::parse(code).unwrap(), is_checked)).join(" ")
         };
         let [everywhere, first, moved] =
@@ -91,5 +99,7 @@ mod tests {
         index.insert("shop", &moved);
         index.remove("any", &everywhere);
         assert_eq!(["east", "west", "north"].map(|it| at(&index, it, true)), ["", "shop", "shop"]);
+        let named = |name| Vec::from_iter(index.named(&DomainName::parse(name).unwrap())).join(" ");
+        assert_eq!(["a.test", "www.a.test"].map(named), ["shop unchecked", ""]);
     }
 }
