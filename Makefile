@@ -154,18 +154,19 @@ endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp, outage and servers (these need root), verify, lines, sentinel, sites, postgres, everyday, history or idle. `BENCH=pause` and
-## `BENCH=stall` (needs root) take an hour each, and run only on request.
-bench: packages guests packaged
+## isp, outage and servers (these need root), verify, lines, sentinel, sites, postgres, everyday, history, idle, counts or
+## packaged. `BENCH=pause` and `BENCH=stall` (needs root) take an hour each, and run only on request.
+bench: packages guests $(if $(findstring packaged,$(or $(BENCH),packaged)),packaged)
 	@tests/setup.sh all; tests/setup.sh bench
-	RUSTC_WORKSPACE_WRAPPER= cargo build --profile packaged -p portolan-tests --bin bench
+	RUSTC_WORKSPACE_WRAPPER= cargo build --locked --release -p portolan
+	RUSTC_WORKSPACE_WRAPPER= cargo build --release -p portolan-tests --bin bench
 ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
 	@GO=$$(tests/conda.sh go) || exit; export GO; \
 	mkdir -p target/examples; cd target/examples; for language in rust c go js js-fetch python; do \
-	  [ -d $$language ] || ../packaged/portolan plugin new --lang $$language $$language; \
-	  ../packaged/portolan plugin build $$language || exit; done
+	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
+	  ../release/portolan plugin build $$language || exit; done
 endif
-	ulimit -n $$(ulimit -Hn); etcd=$$(tests/bench/etcd.sh) && ETCD=$$etcd target/packaged/bench $(BENCH:%=--operations %)
+	ulimit -n $$(ulimit -Hn); etcd=$$(tests/bench/etcd.sh) && ETCD=$$etcd target/release/bench $(BENCH:%=--operations %)
 
 ## Build the components, providers and migration policies, into plugins/dist.
 plugins: targets

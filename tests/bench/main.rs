@@ -20,6 +20,7 @@
     reason = "a benchmark that cannot go on says why and stops"
 )]
 
+mod counts;
 mod disk;
 mod everyday;
 mod failover;
@@ -34,6 +35,7 @@ mod masters;
 mod moves;
 mod name_servers;
 mod outage;
+mod packaged;
 mod pauses;
 mod plugin_calls;
 mod plugins;
@@ -109,7 +111,7 @@ struct Arguments {
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
             "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites", "postgres",
-            "outage", "servers",
+            "outage", "servers", "counts", "packaged",
         ],
     )]
     operations: Vec<Operation>,
@@ -122,6 +124,9 @@ struct Arguments {
     /// How long each writer of `pause` waits between two writes.
     #[arg(long, default_value_t = 0)]
     rest_ms: u64,
+    /// The program of the packages, which the part `packaged` compares with the installed one.
+    #[arg(long, default_value = "target/packaged/portolan")]
+    packaged: PathBuf,
     /// Where data and the results go.
     #[arg(long, default_value = "target/bench")]
     output: PathBuf,
@@ -229,6 +234,8 @@ async fn measure(part: Operation, directory: &Path, arguments: &Arguments, repor
         Operation::Sites => others.extend(sites::measure(directory, quick).await),
         Operation::Outage => others.extend(outage::measure(directory, quick).await),
         Operation::Servers => others.extend(servers::measure(directory, quick).await),
+        Operation::Counts => others.extend(counts::measure(directory).await),
+        Operation::Packaged => others.extend(packaged::measure(directory, arguments).await),
         Operation::Stall => {
             others.extend(outage::stalls::measure(directory, arguments.minutes).await)
         }

@@ -60,7 +60,7 @@ pub(crate) enum Operation {
     Everyday,
     /// The pages of the timeline, with 90 days of history for 10,000 services.
     History,
-    /// The size of the program, and a member that does nothing.
+    /// A member that does nothing, alone and as a follower.
     Idle,
     /// Replica sets: failover beside Sentinel, a rolling restart, and many sets and subscribers.
     Sentinel,
@@ -72,6 +72,10 @@ pub(crate) enum Operation {
     Outage,
     /// Thousands of servers are checked, beside HAProxy, in a network namespace. It needs root.
     Servers,
+    /// The instructions and allocations of a write and a read, under callgrind.
+    Counts,
+    /// The size and the rates of the packaged program.
+    Packaged,
     /// Counts false failovers among stalls and lost packets, for an hour. It needs root. Only on request.
     Stall,
     /// Members stand still for moments, for an hour. Only on request.

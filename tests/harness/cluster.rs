@@ -32,6 +32,8 @@ pub struct Setup {
     pub is_secure: bool,
     /// Where the members keep their files; `None` for the system's temporary directory.
     pub below: Option<PathBuf>,
+    /// The program that the members run; `None` for the daemon's [binary](crate::binary).
+    pub program: Option<PathBuf>,
 }
 
 /// Members with the ids 1, 2, 3 …, all voters. Dropping it ends them and removes their files.
@@ -102,6 +104,9 @@ impl Cluster {
         if let Some(network) = &self.setup.network {
             let host = u8::try_from(id - 1).expect("a host's number");
             member = member.at(network, host);
+        }
+        if let Some(program) = &self.setup.program {
+            member = member.program(program);
         }
         if self.setup.dns {
             member = member.with_dns();

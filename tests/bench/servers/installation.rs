@@ -25,11 +25,12 @@ impl Installation {
     /// Returns when all names point to their preferred servers. Also returns the seconds that `portolan apply` took.
     pub(super) async fn start(farm: &Farm, names: u32, scheme: Scheme) -> (Self, f64) {
         let home = TempDir::new_in(farm.home.path()).expect("create the member's home");
-        let mut daemon = Daemon::new(home.path(), 1).with_dns().at(&farm.network, HOST);
+        let mut daemon = Daemon::new(home.path(), 1).at(&farm.network, HOST).with_dns();
         daemon.start_ready().await;
         let (file, mut apply) = (home.path().join("names.json"), Command::new(binary()));
         fs::write(&file, desired_state(names, scheme).to_string()).expect("write the names");
-        apply.arg("apply").arg(file).args(["--yes", "--server", &daemon.address()]);
+        let server = format!("http://{}", daemon.address());
+        apply.arg("apply").arg(file).args(["--yes", "--server", &server]);
         let began = Instant::now();
         let output = apply.output().expect("run portolan");
         let apply_s = began.elapsed().as_secs_f64();
