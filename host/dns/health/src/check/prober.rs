@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 pub use self::descriptors::DescriptorShare;
 use self::descriptors::Descriptors;
-use self::timeout::{Expiry, within};
+pub use self::timeout::{Expiry, within};
 use self::trust::Trust;
 use super::bounds::check_command_name;
 use super::probe::{ProbeFailure, ProbeSetupError, Probed};
@@ -158,18 +158,12 @@ impl Prober {
         let begun = Instant::now();
         match within(timeout, self.ask(address, &check.kind)).await {
             Ok(answer) => answer.map(|expires_ms| Probed { took: begun.elapsed(), expires_ms }),
-            Err(Expiry::Overload) => {
-                *self.0.overloaded_at.lock() = Some(Instant::now());
-                Err(ProbeFailure::Unable(message!(
-                    "check-member-overloaded",
-                    "this member is overloaded, and cannot tell whether the server is silent"
-                )))
+            Err(expiry) => {
+                if expiry == Expiry::Overload {
+                    *self.0.overloaded_at.lock() = Some(Instant::now());
+                }
+                Err(expiry.failure(timeout))
             }
-            Err(Expiry::Silence) => Err(ProbeFailure::Silent(message!(
-                "dial-no-answer-within-ms",
-                "no answer within {ms} ms",
-                ms = timeout.as_millis()
-            ))),
         }
     }
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_health::{Check, ProbeFailure, Probed, Prober, TargetState};
+use portolan_consensus::Member;
+use portolan_health::{Check, Expiry, ProbeFailure, Probed, Prober, TargetState, within};
 use portolan_lines::targets::{Target, TargetId, Targets};
 use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
-use portolan_types::{Message, ToMessage as _, now_ms};
+use portolan_types::{MemberId, Message, ToMessage as _, now_ms};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -258,14 +259,8 @@ impl TargetProber for HealthMonitor {
                 return self.prober.probe(*address, check, timeout).await;
             }
             Target::Member(id) if *id == member.id() => {}
-            Target::Member(id) => {
-                // The request is boxed, or its size would be part of every probe of a server.
-                let asked = Box::pin(member.ask(*id, HERE, Vec::new(), timeout));
-                asked.await.map_err(|error| match began.elapsed() < timeout / 2 {
-                    true => ProbeFailure::Down(error.to_message()),
-                    false => ProbeFailure::Silent(error.to_message()),
-                })?;
-            }
+            // The request is boxed, or its size would be part of every probe of a server.
+            Target::Member(id) => Box::pin(ping(member, *id, timeout)).await?,
         }
         let took = began.elapsed();
         Ok(Probed::after(took))
@@ -275,6 +270,32 @@ impl TargetProber for HealthMonitor {
     /// share one connection, so a second probe would add no evidence.
     fn may_overlap(&self, target: &Target) -> bool {
         matches!(target, Target::Server { check, .. } if self.prober.may_overlap(check))
+    }
+}
+
+/// Asks another member whether it is alive. As with a server, only the time in which this member could have noticed an
+/// answer counts against it.
+async fn ping(member: &Member, id: MemberId, timeout: Duration) -> Result<(), ProbeFailure> {
+    let mut silence = None;
+    let asking = async {
+        loop {
+            let began = Instant::now();
+            match member.ask(id, HERE, Vec::new(), timeout).await {
+                Ok(_) => return Ok(()),
+                Err(error) if silence.is_none() && began.elapsed() < timeout / 2 => {
+                    return Err(ProbeFailure::Down(error.to_message()));
+                }
+                // The request may have expired only because this member stood still, so it gets a second chance.
+                Err(error) if silence.is_none() => silence = Some(error.to_message()),
+                Err(_) => std::future::pending().await,
+            }
+        }
+    };
+    let answer = within(timeout, asking).await;
+    match (answer, silence) {
+        (Ok(answer), _) => answer,
+        (Err(Expiry::Silence), Some(reason)) => Err(ProbeFailure::Silent(reason)),
+        (Err(expiry), _) => Err(expiry.failure(timeout)),
     }
 }
 

@@ -4,11 +4,13 @@
 //! records, which do not move. `objectives` checks the recovery objectives of services.
 
 mod aliases;
+mod fixed_names;
 pub(crate) mod lines;
 mod objectives;
 pub(crate) mod outcome;
 mod providers;
 mod records;
+mod settled_zones;
 mod survivors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,9 +28,11 @@ use portolan_site_model::{
 use portolan_steering::{PlacedNode, Steering, SteeringError};
 use portolan_types::{Message, ToMessage as _, message, now_ms};
 
+use self::fixed_names::FixedNamesCache;
 use self::lines::Assumptions;
 use self::outcome::{MoveKind, Obstacle, Outcome};
 pub(crate) use self::providers::Providers;
+use self::settled_zones::SettledZones;
 use crate::traffic::sites::PlaceValues;
 use crate::traffic::{nodes, spares};
 
@@ -45,11 +49,18 @@ pub(crate) struct TrafficForecaster {
     /// prediction. It is cached because the leader asks every few seconds, and computing it for thousands of services
     /// is slow.
     last: Mutex<BTreeMap<String, (Assumptions, Outcome)>>,
+    fixed_names: FixedNamesCache,
+    settled_zones: SettledZones,
 }
 
 impl TrafficForecaster {
     pub(crate) fn new(steering: Arc<Steering>) -> Self {
-        Self { steering, last: Mutex::default() }
+        Self {
+            steering,
+            last: Mutex::default(),
+            fixed_names: FixedNamesCache::default(),
+            settled_zones: SettledZones::default(),
+        }
     }
 
     pub(crate) async fn forecast(
@@ -107,9 +118,8 @@ impl TrafficForecaster {
             }
         }
         let (site, change) = (scenario.site.as_str(), scenario.change);
-        let lines = providers
-            .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
-            .await?;
+        let left = (change != SiteChange::Return).then_some(&values);
+        let lines = providers.line_moves(&outcome, left, &self.settled_zones).await?;
         let mut evidence =
             Evidence { needs: spares::needs(steering, &snapshot, &lines), ..Evidence::default() };
         let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
@@ -138,7 +148,8 @@ impl TrafficForecaster {
             .site(site)
             .filter(|_| matches!(change, SiteChange::Loss | SiteChange::Evacuation))
         {
-            Box::pin(records::add(steering, site, &values, effort, &mut evidence)).await?;
+            let fixed = self.fixed_names.current(steering.member(), &values).await?;
+            Box::pin(records::add(steering, site, &values, &fixed, effort, &mut evidence)).await?;
             evidence.decided.extend(aliases::spares_at(&snapshot, site, &lines));
         }
         if !lines.is_empty() {

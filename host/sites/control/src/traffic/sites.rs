@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use portolan_dns::{LineCode, SiteCode, ZoneName};
+use portolan_dns::{LineCode, SiteCode};
 use portolan_lines::{Intent, Site};
 use portolan_site_model::{AddressBook, ServedLine, TrafficSite};
-use portolan_steering::{SteeringError, SteeringStore};
-use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
+use portolan_steering_store::{FormerAnswers, SnapshotHealth, SteeringSnapshot};
 use portolan_types::{MemberId, now_ms};
 
 /// Maps addresses to their sites. Sites with a host name are left out: their addresses are those of a CDN or a load
@@ -22,8 +21,8 @@ pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
 
 /// The record values (addresses and host names) that point to one site, and those that point to any site.
 pub(crate) struct PlaceValues {
-    here: BTreeSet<String>,
-    anywhere: Arc<HashSet<String>>,
+    pub(crate) here: BTreeSet<String>,
+    pub(crate) anywhere: Arc<HashSet<String>>,
 }
 
 impl PlaceValues {
@@ -40,19 +39,14 @@ impl PlaceValues {
         self.here.iter().any(|it| text.contains(it))
     }
 
-    /// How many more milliseconds resolvers may cache this zone's old answers that point to the site. A service's old
+    /// How many more milliseconds resolvers may cache a zone's old answers that point to the site. A service's old
     /// answer may hold an address of no known site. To be safe, it counts as pointing to this site.
-    pub(crate) async fn lingering_ms(
-        &self,
-        store: &SteeringStore,
-        zone: &ZoneName,
-    ) -> Result<u64, SteeringError> {
-        let former = store.histories().former_answers(zone).await?;
+    pub(crate) fn lingering_ms(&self, former: &FormerAnswers) -> u64 {
         let until_ms = former.until_ms(|value, is_of_service| {
             self.is_here(value)
                 || is_of_service && !self.anywhere.contains(value.trim_end_matches('.'))
         });
-        Ok(until_ms.saturating_sub(now_ms()))
+        until_ms.saturating_sub(now_ms())
     }
 }
 

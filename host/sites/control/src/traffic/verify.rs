@@ -100,7 +100,8 @@ pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duratio
     let values = PlaceValues::of(&steering.store.current_snapshot().await?, site);
     let mut longest_ms = 0;
     for zone in steering.store.histories().zones().await? {
-        longest_ms = longest_ms.max(values.lingering_ms(&steering.store, &zone).await?);
+        let former = steering.store.histories().former_answers(&zone).await?;
+        longest_ms = longest_ms.max(values.lingering_ms(&former));
     }
     Ok(Duration::from_millis(longest_ms))
 }

@@ -184,7 +184,8 @@ impl Visits {
                 due.push((known.map(|it| it.0), pair, host));
             }
         }
-        if due.iter().any(|it| it.0.is_none()) {
+        // Forget old comparisons only before the table would grow, because that takes a pass over all of them.
+        if last.len() + due.iter().filter(|it| it.0.is_none()).count() > last.capacity() {
             last.retain(|_, it| it.0.elapsed() < FORGOTTEN);
         }
         due.sort_by_key(|it| it.0);

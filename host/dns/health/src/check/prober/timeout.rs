@@ -7,7 +7,10 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use portolan_types::message;
 use tokio::time::{Instant, timeout};
+
+use crate::check::probe::ProbeFailure;
 
 /// The number of slices. It exceeds the number of round trips of a probe.
 const SLICES: u32 = 8;
@@ -16,18 +19,32 @@ const TOLERATED: Duration = Duration::from_secs(1);
 
 /// Why a probe has no result.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Expiry {
+pub enum Expiry {
     /// The server has not answered in time.
     Silence,
     /// This member was so late that the missing answer is no evidence against the server.
     Overload,
 }
 
+impl Expiry {
+    /// The failure of a probe whose timeout was `limit`.
+    pub fn failure(self, limit: Duration) -> ProbeFailure {
+        match self {
+            Self::Silence => ProbeFailure::Silent(message!(
+                "dial-no-answer-within-ms",
+                "no answer within {ms} ms",
+                ms = limit.as_millis()
+            )),
+            Self::Overload => ProbeFailure::Unable(message!(
+                "check-member-overloaded",
+                "this member is overloaded, and cannot tell whether the server is silent"
+            )),
+        }
+    }
+}
+
 /// Runs a probe until it ends, or until this member has waited for it for `limit`.
-pub(super) async fn within<T>(
-    limit: Duration,
-    probe: impl Future<Output = T>,
-) -> Result<T, Expiry> {
+pub async fn within<T>(limit: Duration, probe: impl Future<Output = T>) -> Result<T, Expiry> {
     let (began, mut probe) = (Instant::now(), pin!(probe));
     for _ in 0..SLICES {
         if let Ok(result) = timeout(limit / SLICES, &mut probe).await {

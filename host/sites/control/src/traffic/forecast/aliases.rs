@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::Space;
 use portolan_consensus::documents::decode;
+use portolan_consensus::{Member, Space};
 use portolan_dns::{DomainName, Family, ZoneName};
 use portolan_lines::Site;
 use portolan_site_model::{Dependency, Effort, LineMove};
@@ -15,6 +15,7 @@ use portolan_steering_store::{DesiredSets, NameDocument as _, ServicesAt, Steeri
 use portolan_types::{Joined as _, Message, message};
 use tokio::time::timeout;
 
+use super::fixed_names::FixedNames;
 use super::records::Names;
 use crate::traffic::sites::{PlaceValues, address_book};
 
@@ -28,16 +29,18 @@ const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
 pub(super) async fn follow(
     steering: &Steering,
     values: &PlaceValues,
+    fixed: &FixedNames,
     found: &mut Names,
     effort: Effort,
 ) -> Result<Option<Message>, SteeringError> {
     if effort == Effort::Routine && found.is_empty() {
         return Ok(None);
     }
-    let StoredNames { all, mut aliases } = StoredNames::load(steering).await?;
+    let aliases = fixed.aliases(steering.member()).await?;
     let mut here = Vec::from_iter(found.iter().map(|it| it.1.to_string()));
     let mut unknown = Vec::new();
-    if effort > Effort::Routine {
+    if effort > Effort::Routine && !aliases.is_empty() {
+        let all = StoredNames::load(steering.member()).await?.all;
         let outside = Vec::from_iter(aliases.keys().filter(|it| !all.contains(*it)));
         let asked = Vec::from_iter(
             outside
@@ -57,9 +60,10 @@ pub(super) async fn follow(
         }
     }
     while let Some(target) = here.pop() {
-        for alias in aliases.remove(&target).unwrap_or_default() {
-            here.push(alias.1.to_string());
-            found.insert(alias);
+        for alias in aliases.get(&target).into_iter().flatten() {
+            if found.insert(alias.clone()) {
+                here.push(alias.1.to_string());
+            }
         }
     }
     Ok((!unknown.is_empty()).then(|| {
@@ -71,18 +75,19 @@ pub(super) async fn follow(
     }))
 }
 
+/// Maps a target name to the static CNAME and ALIAS records that point to it. If a wildcard record covers the target, the
+/// key is the wildcard.
+pub(super) type Aliases = BTreeMap<String, Vec<(ZoneName, DomainName)>>;
+
 /// The DNS names that have static records, or a service whose records Portolan steers.
-struct StoredNames {
+pub(super) struct StoredNames {
     all: BTreeSet<String>,
-    /// Maps a target name to the static CNAME and ALIAS records that point to it. If a wildcard record covers the
-    /// target, the key is the wildcard.
-    aliases: BTreeMap<String, Vec<(ZoneName, DomainName)>>,
+    pub(super) aliases: Aliases,
 }
 
 impl StoredNames {
-    async fn load(steering: &Steering) -> Result<Self, SteeringError> {
-        let (state, mut all, mut links) =
-            (steering.member().state(Stale).await?, BTreeSet::new(), Vec::new());
+    pub(super) async fn load(member: &Member) -> Result<Self, SteeringError> {
+        let (state, mut all, mut links) = (member.state(Stale).await?, BTreeSet::new(), Vec::new());
         for prefix in [DesiredSets::PREFIX, ServicesAt::PREFIX] {
             for (key, record) in state.range(Space::Steering, prefix, "") {
                 // Skip names with a label that starts with `_`, such as `_dmarc`, because clients do not connect to

@@ -19,6 +19,7 @@ use portolan_steering_store::{
 use portolan_types::{MemberId, Message, ToMessage as _, message};
 
 use super::outcome::{MoveKind, Outcome};
+use super::settled_zones::SettledZones;
 use crate::listeners;
 use crate::traffic::sites::{PlaceValues, address_book};
 
@@ -91,12 +92,14 @@ impl<'a> Providers<'a> {
         &self,
         outcome: &Outcome,
         left: Option<&PlaceValues>,
+        settled: &SettledZones,
     ) -> Result<Vec<LineMove>, SteeringError> {
         let (store, mut all) = (&self.steering.store, Vec::new());
         let mut lingering_ms = BTreeMap::new();
         for (kind, services) in &outcome.moves {
             if let Some(left) = left.filter(|_| !lingering_ms.contains_key(&kind.zone)) {
-                lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
+                let ms = settled.lingering_ms(self.steering, &kind.zone, left).await?;
+                lingering_ms.insert(&kind.zone, ms);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
             // A provider's minimum TTL can raise the TTL that clients really get. Look that up for the first service

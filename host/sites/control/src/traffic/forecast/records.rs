@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::Space;
-use portolan_consensus::documents::decode;
-use portolan_dns::{Desired, DomainName, ZoneName};
+use portolan_dns::{DomainName, ZoneName};
 use portolan_lines::Site;
 use portolan_site_model::{Dependency, DependencyKind, Effort, Evidence, Grounds, Proof};
-use portolan_steering::{Steering, SteeringError, holds_addresses};
-use portolan_steering_store::{DesiredSets, NameDocument as _, Scope, keys};
+use portolan_steering::{Steering, SteeringError};
+use portolan_steering_store::{DesiredSets, Scope};
 use portolan_types::{Message, message};
 
+use super::fixed_names::FixedNames;
 use crate::traffic::sites::PlaceValues;
 
 /// Looks for static DNS records that point to the site. Failover does not change them, so they would break if the site
@@ -20,11 +19,14 @@ pub(super) async fn add(
     steering: &Steering,
     site: &Site,
     values: &PlaceValues,
+    fixed: &FixedNames,
     effort: Effort,
     evidence: &mut Evidence,
 ) -> Result<(), SteeringError> {
-    let (mut found, code) = (leading_to(steering, values).await?, &site.code);
-    evidence.unknowable.extend(super::aliases::follow(steering, values, &mut found, effort).await?);
+    let (mut found, code) = (fixed.leading_to(values), &site.code);
+    evidence
+        .unknowable
+        .extend(super::aliases::follow(steering, values, fixed, &mut found, effort).await?);
     let mut all = Vec::new();
     for (zone, name) in &found {
         if !is_own(site, name) && !is_one_of_several_servers(steering, zone, name, &found).await? {
@@ -65,25 +67,6 @@ pub(super) async fn add(
 }
 
 pub(super) type Names = BTreeSet<(ZoneName, DomainName)>;
-
-/// The names whose static DNS records point to one of the site's `values`. Only documents whose text contains such a
-/// value are decoded.
-async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, SteeringError> {
-    let state = steering.member().state(Stale).await?;
-    let leads_there = |set: &Desired| {
-        holds_addresses(&set.key)
-            && set.values.iter().any(|it| it.enabled && values.is_here(&it.content))
-    };
-    let mut names = Names::new();
-    for (key, record) in state.range(Space::Steering, DesiredSets::PREFIX, "") {
-        if str::from_utf8(&record.value).is_ok_and(|it| values.may_be_in(it))
-            && decode::<DesiredSets>(&key, &record.value)?.records.iter().any(leads_there)
-        {
-            names.extend(keys::parse_zone_and_name(DesiredSets::PREFIX, &key));
-        }
-    }
-    Ok(names)
-}
 
 fn is_own(site: &Site, name: &DomainName) -> bool {
     site.own_names.iter().any(|own| match own.as_str().strip_prefix('*') {
