@@ -95,6 +95,7 @@ const READERS: &[(&str, Trial)] = &[
     ("wasm/sandbox/src/signers.rs", Read("plugin install FILE", None, "larger than 256 MiB")),
     ("cli/authoring/src/account.rs cli/authoring/src/component.rs portolan/src/plugins.rs portolan/src/signing.rs
       cli/commands/src/plugin_index/directory.rs", Read("plugin inspect FILE", None, "larger than 256 MiB")),
+    ("dns/health/src/check/prober/status.rs", Elsewhere("a_head_beyond_the_limit_is_no_answer")),
     ("wasm/sandbox/src/guard.rs", Elsewhere("a_slow_or_compressed_response_ends_its_request")),
     ("wasm/sandbox/src/compiler.rs wasm/sandbox/src/compiler/child.rs",
      Elsewhere("a_component_that_takes_too_much_to_compile_ends_its_compiler_alone")),
@@ -112,7 +113,8 @@ const READERS: &[(&str, Trial)] = &[
      Own("they read a short beginning, and no more")),
     ("api/types/src/client/stream.rs cli/commands/src/backup.rs cli/commands/src/demo/proxy.rs", Own("they pass each piece on")),
     ("cli/commands/src/plugin/oci/login.rs cli/commands/src/demo/directory.rs cli/commands/src/session/terminal.rs
-      dns/health/src/detect/interface.rs dns/verify/src/delegation.rs status/alerts/src/mail/session.rs",
+      dns/health/src/detect/interface.rs dns/verify/src/delegation.rs status/alerts/src/mail/session.rs
+      portolan/src/program_pages.rs",
      Own("they read the system, or a program or the terminal of the user")),
     ("api/console/src/api.rs cli/commands/src/demo/servers.rs dns/steering/src/survivor/memory_file.rs group/access/src/first.rs
       group/consensus/src/certificates/files.rs group/consensus/src/directory/mod.rs group/store/src/checkpoint/rows.rs

@@ -108,4 +108,12 @@ mod tests {
             }
         }
     }
+
+    #[tokio::test]
+    async fn a_head_beyond_the_limit_is_no_answer() {
+        let with_header = |bytes| format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "a".repeat(bytes));
+        assert_eq!(status_of(&with_header(MAX_HEAD - 100), 4_096).await, Ok(200));
+        let refusal = status_of(&with_header(2 * MAX_HEAD), 4_096).await.unwrap_err();
+        assert!(refusal.contains("too large"), "{refusal}");
+    }
 }
