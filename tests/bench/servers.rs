@@ -24,6 +24,8 @@ const APPLY_GOAL_S: f64 = 10.0;
 const TENFOLD_GOAL: f64 = 12.0;
 /// How much longer the failover of a quarter of the names may take than that of one name.
 const QUARTER_GOAL_S: f64 = 1.0;
+/// The number of names with HTTPS checks. With thousands, the handshakes would saturate HAProxy and nginx.
+const HTTPS_NAMES: u32 = 100;
 /// The routes that list or summarise all sites or services.
 const LISTS: [&str; 8] = [
     "/api/v1/status",
@@ -57,11 +59,10 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
         verdicts.push(at_most(what, TENFOLD_GOAL, large_ms / small_ms).beside(times));
     }
 
-    // The handshakes of all servers would need more cores than the checker and the servers have together.
-    let (installation, _) = Installation::start(&farm, few, Scheme::Https).await;
+    let (installation, _) = Installation::start(&farm, HTTPS_NAMES, Scheme::Https).await;
     let ours_us = farm.time_per_check_us(installation.daemon.running()).await;
     drop(installation);
-    verdicts.push(beside_haproxy(&farm, few, Scheme::Https, ours_us).await);
+    verdicts.push(beside_haproxy(&farm, HTTPS_NAMES, Scheme::Https, ours_us).await);
     verdicts
 }
 
