@@ -67,6 +67,11 @@ fn has(value: &Value, word: &str, filter: &TextFilter) -> bool {
     }
 }
 
+/// `names|as_set` in a template: the same items, among which the test `in` finds one without a pass over all.
+pub(crate) fn as_set(items: &Value) -> Result<Value, Error> {
+    Ok(items.try_iter()?.map(|item| (item, true)).collect())
+}
+
 /// `shards|unfolded("nodes")` in a template: concatenates the lists that the items have in the given attribute. Each
 /// result has the list element as `item`, and the index of the item that it came from as `parent`.
 pub(crate) fn unfolded(items: &Value, member: &str) -> Result<Vec<Value>, Error> {

@@ -82,6 +82,7 @@ fn environment() -> Environment<'static> {
     templates.add_function("link", lists::link);
     templates.add_function("window", lists::window);
     templates.add_filter("matching", lists::matching);
+    templates.add_filter("as_set", lists::as_set);
     templates.add_filter("unfolded", lists::unfolded);
     templates.add_filter("own_script", |name: String| portolan_dns::unicode_name(&name));
     templates.add_filter("runs", lists::runs);
