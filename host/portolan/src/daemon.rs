@@ -274,7 +274,7 @@ async fn start(
         .with_imported_lines(line_data.table());
     config.dns.data = Some(own_data.clone());
     config.dns.tcp_connections = descriptors::dns_connections().min(config.dns.tcp_connections);
-    config.checks.descriptors = descriptors::probes();
+    config.checks.descriptors = descriptors::probes(config.sentinel.listen.is_some());
     let parents = ServerFinder::new(&config.verify, config.checks.private_networks.clone());
     let interval = Duration::from_millis(config.verify.interval_ms);
     let signing = ZoneSigning::new(member.clone(), &config.dns, Box::new(parents), interval);

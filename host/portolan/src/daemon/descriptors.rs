@@ -10,10 +10,11 @@ use portolan_health::DescriptorShare;
 /// process's limit.
 const LEFT: usize = 512;
 
-/// The connection limit of the HTTP listener.
+/// The connection limit of the HTTP listener. It shrinks by what health checks have borrowed, so the reserve stays whole.
 pub(super) fn http_connections() -> usize {
     let files = open_files();
-    files - (files / 4).max(LEFT.min(files / 2))
+    let share = files - (files / 4).max(LEFT.min(files / 2));
+    share.saturating_sub(DescriptorShare::borrowed())
 }
 
 /// The connection limit of the HTTP listener on a member that also has a Sentinel port: a quarter of the usual limit.
@@ -32,10 +33,12 @@ pub(super) fn dns_connections() -> usize {
     open_files().div_ceil(8)
 }
 
-/// The descriptors of the health checks that run at the same time, whatever `checks.probes_at_once` says.
-pub(super) fn probes() -> DescriptorShare {
+/// The descriptors of the health checks that run at the same time, whatever `checks.probes_at_once` says. They borrow
+/// from the HTTP listener, unless a Sentinel port has most of its share.
+pub(super) fn probes(has_sentinel_port: bool) -> DescriptorShare {
     let files = open_files();
-    DescriptorShare { own: (files / 8).max(LEFT / 2), borrowed_below: files / 2 }
+    let borrowed_below = if has_sentinel_port { 0 } else { files / 2 };
+    DescriptorShare { own: (files / 8).max(LEFT / 2), borrowed_below }
 }
 
 fn open_files() -> usize {

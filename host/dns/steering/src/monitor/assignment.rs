@@ -49,9 +49,9 @@ impl Decision {
     }
 }
 
-/// Computes the store writes that reassign the ISP lines of `services` to other sites. `foreseen` is the sites' expected health
-/// once the latest probe results are confirmed. A move is postponed unless both the current and the expected health
-/// call for it. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
+/// Computes the store writes that reassign the ISP lines of `services` to other sites. `foreseen` is the sites'
+/// expected health once the latest probe results are confirmed. A move is postponed unless both the current and the
+/// expected health call for it. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
 pub(crate) fn changed_owners<'a>(
     services: impl IntoIterator<Item = &'a Stored<Service>>,
     health_view: &SnapshotHealth<'_>,
