@@ -28,7 +28,7 @@ pub use line_tally::{Elsewhere, LineTally, LineVote, latency_differs};
 pub use line_verdict::{LineBasis, LineVerdict, LineVotes, median_ms};
 pub use pace::Pace;
 pub use probe::{ProbeFailure, ProbeSetupError, Probed};
-pub use prober::{DescriptorShare, Expiry, ProbeOptions, Prober, within};
+pub use prober::{DescriptorShare, ProbeOptions, ProbeTimer, Prober};
 pub use silence::Silence;
 pub use spec::{Check, CheckKind, HttpCheck, Method, TlsCheck};
 pub use state::TargetState;

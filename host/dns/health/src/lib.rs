@@ -11,10 +11,10 @@ mod detect;
 mod visit;
 
 pub use check::{
-    Check, CheckKind, DescriptorShare, Elsewhere, Expiry, HttpCheck, LineBasis, LineTally,
-    LineVerdict, LineVote, LineVotes, Method, Pace, ProbeFailure, ProbeOptions, ProbeOutcome,
-    ProbeSetupError, Probed, Prober, Silence, StatusRange, Tally, TargetState, TlsCheck, Verdict,
-    Votes, latency_differs, median_ms, names_a_secret, within,
+    Check, CheckKind, DescriptorShare, Elsewhere, HttpCheck, LineBasis, LineTally, LineVerdict,
+    LineVote, LineVotes, Method, Pace, ProbeFailure, ProbeOptions, ProbeOutcome, ProbeSetupError,
+    ProbeTimer, Probed, Prober, Silence, StatusRange, Tally, TargetState, TlsCheck, Verdict, Votes,
+    latency_differs, median_ms, names_a_secret,
 };
 pub use detect::{
     AddressRecord, ByCommand, ByDns, ByInterface, ByPush, BySources, DetectError, DetectOptions,

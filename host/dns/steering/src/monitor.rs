@@ -26,6 +26,7 @@ mod observations;
 mod onset;
 mod patience;
 pub mod peers;
+mod ping;
 mod polling;
 mod probe_loop;
 mod probes;

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use portolan_outbound::{PrivateNetworks, not_allowed};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
@@ -15,7 +14,7 @@ use tokio::time::Instant;
 
 pub use self::descriptors::DescriptorShare;
 use self::descriptors::Descriptors;
-pub use self::timeout::{Expiry, within};
+pub use self::timeout::ProbeTimer;
 use self::trust::Trust;
 use super::bounds::check_command_name;
 use super::probe::{ProbeFailure, ProbeSetupError, Probed};
@@ -33,8 +32,6 @@ mod visitor;
 
 /// How many commands may run at the same time. Each is a process, which costs far more than a connection.
 const COMMANDS_AT_ONCE: usize = 256;
-/// For how long a member counts as overloaded after it has had to discard a probe.
-const OVERLOAD_LASTS: Duration = Duration::from_secs(60);
 
 /// A member's configuration for health checks: what probes may do, and how many may run at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,8 +79,7 @@ struct Shared {
     command_permits: Semaphore,
     descriptors: Descriptors,
     private_networks: PrivateNetworks,
-    /// When this member last discarded a probe, because it was too busy to follow it.
-    overloaded_at: Mutex<Option<Instant>>,
+    timer: ProbeTimer,
 }
 
 impl Prober {
@@ -101,7 +97,7 @@ impl Prober {
             command_permits: Semaphore::new(COMMANDS_AT_ONCE),
             descriptors: Descriptors::new(options.descriptors),
             private_networks: options.private_networks,
-            overloaded_at: Mutex::default(),
+            timer: ProbeTimer::default(),
         })))
     }
 
@@ -134,7 +130,7 @@ impl Prober {
 
     /// Whether this member has recently been too busy to tell a silent server from its own delay.
     pub fn is_overloaded(&self) -> bool {
-        self.0.overloaded_at.lock().is_some_and(|at| at.elapsed() < OVERLOAD_LASTS)
+        self.0.timer.is_overloaded()
     }
 
     /// Runs `check` against `address` over a new connection, without resolving any name. The whole probe may take
@@ -156,15 +152,8 @@ impl Prober {
         let _permit = self.0.permits.acquire().await;
         let _descriptor = self.0.descriptors.take().await;
         let begun = Instant::now();
-        match within(timeout, self.ask(address, &check.kind)).await {
-            Ok(answer) => answer.map(|expires_ms| Probed { took: begun.elapsed(), expires_ms }),
-            Err(expiry) => {
-                if expiry == Expiry::Overload {
-                    *self.0.overloaded_at.lock() = Some(Instant::now());
-                }
-                Err(expiry.failure(timeout))
-            }
-        }
+        let expires_ms = self.0.timer.within(timeout, self.ask(address, &check.kind)).await??;
+        Ok(Probed { took: begun.elapsed(), expires_ms })
     }
 
     /// Runs the probe. Returns when the server's certificate expires, if the server presented one.

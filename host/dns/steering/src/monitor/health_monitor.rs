@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::Member;
-use portolan_health::{Check, Expiry, ProbeFailure, Probed, Prober, TargetState, within};
+use portolan_health::{Check, ProbeFailure, ProbeTimer, Probed, Prober, TargetState};
 use portolan_lines::targets::{Target, TargetId, Targets};
 use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
-use portolan_types::{MemberId, Message, ToMessage as _, now_ms};
+use portolan_types::{Message, now_ms};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -18,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::monitor::observations::OwnObservations;
 use crate::monitor::peers;
+use crate::monitor::ping::ping;
 use crate::monitor::polling::MemberViews;
 use crate::monitor::probe_loop::{ProbeLoop, TargetProber};
 use crate::monitor::probes::Probes;
@@ -59,6 +59,8 @@ struct Watches {
 pub struct HealthMonitor {
     pub(crate) store: SteeringStore,
     prober: Box<dyn Probes>,
+    /// Times the pings of other members.
+    pings: ProbeTimer,
     /// The options of this member.
     pub options: SteeringOptions,
     /// This member's current results for all health check targets.
@@ -83,6 +85,7 @@ impl HealthMonitor {
         let monitor = Arc::new(Self {
             store: store.clone(),
             prober,
+            pings: ProbeTimer::default(),
             options: options.clone(),
             observations: Arc::new(OwnObservations::on(options.line.clone())),
             vantage: options.line.is_some().then(Vantage::default),
@@ -150,7 +153,7 @@ impl HealthMonitor {
 
     /// Whether this member has recently abstained on a silent target, because it was too busy to follow the probe.
     pub fn is_overloaded(&self) -> bool {
-        self.visitor().is_some_and(Prober::is_overloaded)
+        self.pings.is_overloaded() || self.visitor().is_some_and(Prober::is_overloaded)
     }
 
     /// This member's last scheduled result for a target: `Ok` with the time it was last up, or `Err` with why it is
@@ -260,7 +263,10 @@ impl TargetProber for HealthMonitor {
             }
             Target::Member(id) if *id == member.id() => {}
             // The request is boxed, or its size would be part of every probe of a server.
-            Target::Member(id) => Box::pin(ping(member, *id, timeout)).await?,
+            Target::Member(id) => {
+                let ask = || member.ask(*id, HERE, Vec::new(), timeout);
+                Box::pin(ping(&self.pings, timeout, ask)).await?
+            }
         }
         let took = began.elapsed();
         Ok(Probed::after(took))
@@ -270,32 +276,6 @@ impl TargetProber for HealthMonitor {
     /// share one connection, so a second probe would add no evidence.
     fn may_overlap(&self, target: &Target) -> bool {
         matches!(target, Target::Server { check, .. } if self.prober.may_overlap(check))
-    }
-}
-
-/// Asks another member whether it is alive. As with a server, only the time in which this member could have noticed an
-/// answer counts against it.
-async fn ping(member: &Member, id: MemberId, timeout: Duration) -> Result<(), ProbeFailure> {
-    let mut silence = None;
-    let asking = async {
-        loop {
-            let began = Instant::now();
-            match member.ask(id, HERE, Vec::new(), timeout).await {
-                Ok(_) => return Ok(()),
-                Err(error) if silence.is_none() && began.elapsed() < timeout / 2 => {
-                    return Err(ProbeFailure::Down(error.to_message()));
-                }
-                // The request may have expired only because this member stood still, so it gets a second chance.
-                Err(error) if silence.is_none() => silence = Some(error.to_message()),
-                Err(_) => std::future::pending().await,
-            }
-        }
-    };
-    let answer = within(timeout, asking).await;
-    match (answer, silence) {
-        (Ok(answer), _) => answer,
-        (Err(Expiry::Silence), Some(reason)) => Err(ProbeFailure::Silent(reason)),
-        (Err(expiry), _) => Err(expiry.failure(timeout)),
     }
 }
 
