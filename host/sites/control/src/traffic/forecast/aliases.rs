@@ -1,6 +1,7 @@
 //! Follows CNAME and ALIAS records, and the host names of sites, to see whether they end at a site.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::hash::BuildHasher as _;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -36,17 +37,16 @@ pub(super) async fn follow(
     if effort == Effort::Routine && found.is_empty() {
         return Ok(None);
     }
-    let aliases = fixed.aliases(steering.member()).await?;
+    let StoredNames { all, aliases } = fixed.stored_names(steering.member()).await?;
     let mut here = Vec::from_iter(found.iter().map(|it| it.1.to_string()));
     let mut unknown = Vec::new();
-    if effort > Effort::Routine && !aliases.is_empty() {
-        let all = StoredNames::load(steering.member()).await?.all;
-        let outside = Vec::from_iter(aliases.keys().filter(|it| !all.contains(*it)));
+    if effort > Effort::Routine {
+        let outside = Vec::from_iter(aliases.keys().filter(|it| !all.contains(it)));
         let asked = Vec::from_iter(
             outside
                 .iter()
                 .take(if effort == Effort::Full { RESOLVED.0 } else { 0 })
-                .map(|it| resolve(steering, it, &all)),
+                .map(|it| resolve(steering, it, all)),
         );
         let mut ends = join_all(asked).await.into_iter();
         for name in Vec::from_iter(outside.into_iter().cloned()) {
@@ -77,17 +77,32 @@ pub(super) async fn follow(
 
 /// Maps a target name to the static CNAME and ALIAS records that point to it. If a wildcard record covers the target, the
 /// key is the wildcard.
-pub(super) type Aliases = BTreeMap<String, Vec<(ZoneName, DomainName)>>;
+type Aliases = BTreeMap<String, Vec<(ZoneName, DomainName)>>;
 
 /// The DNS names that have static records, or a service whose records Portolan steers.
 pub(super) struct StoredNames {
-    all: BTreeSet<String>,
-    pub(super) aliases: Aliases,
+    all: NameSet,
+    aliases: Aliases,
+}
+
+/// A set of DNS names. It holds only their hashes, because it is cached and may have a million members.
+#[derive(Default)]
+struct NameSet(HashSet<u64>);
+
+impl NameSet {
+    fn insert(&mut self, name: &str) {
+        self.0.insert(self.0.hasher().hash_one(name));
+    }
+
+    fn contains(&self, name: &str) -> bool {
+        self.0.contains(&self.0.hasher().hash_one(name))
+    }
 }
 
 impl StoredNames {
     pub(super) async fn load(member: &Member) -> Result<Self, SteeringError> {
-        let (state, mut all, mut links) = (member.state(Stale).await?, BTreeSet::new(), Vec::new());
+        let (state, mut all, mut links) =
+            (member.state(Stale).await?, NameSet::default(), Vec::new());
         for prefix in [DesiredSets::PREFIX, ServicesAt::PREFIX] {
             for (key, record) in state.range(Space::Steering, prefix, "") {
                 // Skip names with a label that starts with `_`, such as `_dmarc`, because clients do not connect to
@@ -99,7 +114,7 @@ impl StoredNames {
                 };
                 let has =
                     |word: &str| str::from_utf8(&record.value).is_ok_and(|it| it.contains(word));
-                all.insert(own.1.to_string());
+                all.insert(&own.1.to_string());
                 if prefix == DesiredSets::PREFIX && TYPES.into_iter().any(has) {
                     let sets = decode::<DesiredSets>(&key, &record.value)?.records.into_iter();
                     let values = sets
@@ -120,7 +135,7 @@ impl StoredNames {
 }
 
 /// Finds the entry of `stored` that would answer a DNS query for `name`: the name itself, or else the closest wildcard.
-fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
+fn answering(name: &str, stored: &NameSet) -> Option<String> {
     let wildcards = name.match_indices('.').map(|(at, _)| format!("*{}", &name[at..]));
     [name.to_owned()].into_iter().chain(wildcards).find(|it| stored.contains(it))
 }
@@ -128,11 +143,7 @@ fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
 /// Resolves a name in a zone that Portolan does not manage. `stored` lists the names that Portolan does manage. If the
 /// CNAME chain reaches one of them, this returns that name, because failover may change its addresses. Otherwise it
 /// returns the addresses and the names in the chain.
-async fn resolve(
-    steering: &Steering,
-    name: &str,
-    stored: &BTreeSet<String>,
-) -> Option<Vec<String>> {
+async fn resolve(steering: &Steering, name: &str, stored: &NameSet) -> Option<Vec<String>> {
     let name = DomainName::parse(name).ok()?;
     let asked = join_all(Family::ALL.map(|it| steering.verifier.verifier.resolve(&name, it, true)));
     let mut ends = Vec::new();

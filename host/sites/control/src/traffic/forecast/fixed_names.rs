@@ -7,13 +7,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Member, Space};
+use portolan_consensus::{Key, Member, Record, Space};
 use portolan_steering::{SteeringError, holds_addresses};
 use portolan_steering_store::{DesiredSets, NameDocument as _, ServicesAt, keys};
 use portolan_types::Revision;
 use tokio::sync::OnceCell;
 
-use super::aliases::{Aliases, StoredNames};
+use super::aliases::StoredNames;
 use super::records::Names;
 use crate::traffic::sites::PlaceValues;
 
@@ -23,7 +23,9 @@ pub(super) struct FixedNames {
     site_values: Arc<HashSet<String>>,
     /// The names that have a fixed record with each of `site_values`.
     by_value: HashMap<String, Names>,
-    aliases: OnceCell<Aliases>,
+    /// The documents that mention a site but cannot be read. Each fails only the forecasts of the sites that it mentions.
+    damaged: Vec<(Key, Record)>,
+    stored_names: OnceCell<StoredNames>,
 }
 
 /// The [`FixedNames`] that were read last, and a store revision at which they were still current.
@@ -59,31 +61,67 @@ impl FixedNames {
     async fn read(member: &Member, values: &PlaceValues) -> Result<Self, SteeringError> {
         let (state, site_values) = (member.state(Stale).await?, Arc::clone(&values.anywhere));
         let of_a_site = |value: &str| site_values.get(value.trim_end_matches('.'));
-        let mut by_value = HashMap::<_, Names>::new();
+        let (mut by_value, mut damaged) = (HashMap::<_, Names>::new(), Vec::new());
         for (key, record) in state.range(Space::Steering, DesiredSets::PREFIX, "") {
             // Decoding is slow, so first look for a site's value among the strings of the JSON text.
             let text = str::from_utf8(&record.value).unwrap_or_default();
             if !text.split('"').any(|it| of_a_site(it).is_some()) {
                 continue;
             }
-            let sets = decode::<DesiredSets>(&key, &record.value)?.records.into_iter();
+            let Ok(document) = decode::<DesiredSets>(&key, &record.value) else {
+                damaged.push((key, record));
+                continue;
+            };
+            let sets = document.records.into_iter();
             let values = sets.filter(|it| holds_addresses(&it.key)).flat_map(|it| it.values);
             for value in values.filter(|it| it.enabled).filter_map(|it| of_a_site(&it.content)) {
                 let name = keys::parse_zone_and_name(DesiredSets::PREFIX, &key);
                 by_value.entry(value.clone()).or_default().extend(name);
             }
         }
-        Ok(Self { site_values, by_value, aliases: OnceCell::new() })
+        Ok(Self { site_values, by_value, damaged, stored_names: OnceCell::new() })
     }
 
     /// The names whose fixed records hold one of a site's values.
-    pub(super) fn leading_to(&self, values: &PlaceValues) -> Names {
-        values.here.iter().filter_map(|it| self.by_value.get(it)).flatten().cloned().collect()
+    pub(super) fn leading_to(&self, values: &PlaceValues) -> Result<Names, SteeringError> {
+        for (key, record) in &self.damaged {
+            if String::from_utf8_lossy(&record.value).split('"').any(|it| values.is_here(it)) {
+                decode::<DesiredSets>(key, &record.value)?;
+            }
+        }
+        Ok(values.here.iter().filter_map(|it| self.by_value.get(it)).flatten().cloned().collect())
     }
 
-    /// All fixed aliases. They are read when they are first needed.
-    pub(super) async fn aliases(&self, member: &Member) -> Result<&Aliases, SteeringError> {
-        let read = || async { StoredNames::load(member).await.map(|it| it.aliases) };
-        self.aliases.get_or_try_init(read).await
+    /// All stored names, and the fixed aliases among them. They are read when they are first needed.
+    pub(super) async fn stored_names(
+        &self,
+        member: &Member,
+    ) -> Result<&StoredNames, SteeringError> {
+        self.stored_names.get_or_try_init(|| StoredNames::load(member)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_consensus::Txn;
+    use portolan_consensus::testing::start_ready;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_damaged_document_fails_only_the_site_that_it_mentions() {
+        let data = tempfile::tempdir().unwrap();
+        let member = start_ready(data.path()).await;
+        let key = format!("{}example.test/www", DesiredSets::PREFIX);
+        member.txn(Txn::new().put(Space::Steering, key, r#"["192.0.2.1", "#)).await.unwrap();
+        let addresses = ["192.0.2.1", "192.0.2.2"].map(String::from);
+        let anywhere = Arc::new(HashSet::from(addresses.clone()));
+        let [east, west] =
+            addresses.map(|it| PlaceValues { here: [it].into(), anywhere: Arc::clone(&anywhere) });
+
+        let fixed = FixedNames::read(&member, &west).await.unwrap();
+        assert!(fixed.leading_to(&east).is_err());
+        assert_eq!(fixed.leading_to(&west).unwrap(), Names::new());
+        member.lifecycle().shutdown().await.unwrap();
     }
 }

@@ -23,7 +23,7 @@ pub(super) async fn add(
     effort: Effort,
     evidence: &mut Evidence,
 ) -> Result<(), SteeringError> {
-    let (mut found, code) = (fixed.leading_to(values), &site.code);
+    let (mut found, code) = (fixed.leading_to(values)?, &site.code);
     evidence
         .unknowable
         .extend(super::aliases::follow(steering, values, fixed, &mut found, effort).await?);
