@@ -10,11 +10,12 @@ use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
     AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
     Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
-    SiteView, SitesError, Traffic, TrafficSite, is_same_site,
+    SiteView, SitesError, Traffic, is_same_site,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
 use crate::catalogue::NamedDocument as _;
+use crate::layout::{Layout, LayoutCache};
 use crate::progress::SitesState;
 use crate::resources::forecast::{self as resources, Assumed};
 use crate::resources::{Fleet, states};
@@ -28,14 +29,6 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 type Answer = Result<Forecast, Message>;
 
-/// Where the addresses and the members are. Finding that out takes a pass over all sites, so forecasts that follow one
-/// another share it.
-pub(crate) struct Layout {
-    book: AddressBook,
-    /// The sites that have members.
-    sites: Vec<TrafficSite>,
-}
-
 #[derive(Clone)]
 pub(crate) struct Forecaster {
     pub(crate) member: Member,
@@ -43,6 +36,7 @@ pub(crate) struct Forecaster {
     pub(crate) data: Arc<dyn Data>,
     pub(crate) witness: Arc<Witness>,
     pub(crate) fleet: Arc<Fleet>,
+    pub(crate) layouts: LayoutCache,
 }
 
 impl Forecaster {
@@ -183,26 +177,23 @@ impl Forecaster {
     }
 
     /// Finds where the addresses, the members and the database nodes are. Fails unless this member leads.
-    pub(crate) async fn layout(&self) -> Result<Layout, SitesError> {
+    pub(crate) async fn layout(&self) -> Result<Arc<Layout>, SitesError> {
         self.member.confirm_leadership().await?;
-        let book = self.locate().await?;
-        let mut sites = self.traffic.sites().await?;
-        sites.retain(|it| !it.members.is_empty());
-        Ok(Layout { book, sites })
+        self.locate().await
     }
 
     /// Assigns a site to each database node that has none configured, by looking up the node's address. Returns the
-    /// table of the sites' addresses that it used.
-    pub(crate) async fn locate(&self) -> Result<AddressBook, SitesError> {
-        let book = self.traffic.addresses().await?;
+    /// layout that it used.
+    pub(crate) async fn locate(&self) -> Result<Arc<Layout>, SitesError> {
+        let layout = self.layouts.current(&self.member, &*self.traffic).await?;
         if self.member.has_feature(Feature::Evidence) {
-            self.data.locate(&book).await?;
+            self.data.locate(&layout.book).await?;
         }
-        Ok(book)
+        Ok(layout)
     }
 
     async fn here(&self, scenario: &Scenario, effort: Effort) -> Result<Forecast, SitesError> {
-        self.within(&self.layout().await?, scenario, effort).await
+        self.within(&*self.layout().await?, scenario, effort).await
     }
 
     /// Makes a forecast on the leader.

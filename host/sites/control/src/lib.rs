@@ -21,6 +21,7 @@ mod catalogue;
 pub mod data;
 mod forecaster;
 mod group_evidence;
+mod layout;
 mod leader;
 mod listeners;
 mod plans;

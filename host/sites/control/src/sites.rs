@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::caller::HookCaller;
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
+use crate::layout::LayoutCache;
 use crate::leader::{self, Gauges};
 use crate::listeners::Listeners;
 use crate::plans::Plans;
@@ -86,6 +87,7 @@ impl Sites {
             witness: Arc::new(witness),
             traffic: ports.traffic,
             data: ports.data,
+            layouts: LayoutCache::default(),
         };
         Ok(Arc::new(Self {
             plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
@@ -108,6 +110,7 @@ impl Sites {
             data: Arc::clone(&self.forecaster.data).through(member),
             fleet: Arc::clone(&self.forecaster.fleet),
             witness: Arc::clone(&self.forecaster.witness),
+            layouts: LayoutCache::default(),
         };
         Self {
             plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
