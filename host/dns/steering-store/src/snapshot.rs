@@ -370,8 +370,7 @@ impl SteeringSnapshot {
     /// The services that run at a site, by name. Fails if any service cannot be read.
     pub fn services_at(&self, code: &SiteCode) -> Result<Vec<&Service>, SteeringError> {
         self.all_services().map(drop)?;
-        let names =
-            BTreeSet::from_iter(self.index.at(code, true).chain(self.index.at(code, false)));
+        let names = BTreeSet::from_iter(self.index.all_at(code));
         let services =
             names.into_iter().filter_map(|name| Some(&self.services.get(name)?.document));
         Ok(services.filter(|it| it.runs_at(code)).collect())

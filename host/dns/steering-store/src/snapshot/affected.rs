@@ -29,7 +29,7 @@ impl SteeringSnapshot {
         let addresses: BTreeSet<_> = addresses.collect::<Option<_>>()?;
         let mut names = BTreeSet::from_iter(changed(&self.owners, &earlier.owners)?);
         for code in self.sites_at(addresses) {
-            names.extend(self.index.at(&code, true).chain(self.index.at(&code, false)));
+            names.extend(self.index.all_at(&code));
         }
         Some(names)
     }

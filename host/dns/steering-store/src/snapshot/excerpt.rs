@@ -22,9 +22,9 @@ impl SteeringSnapshot {
         // Sites that share an address may fail together.
         let mut codes = self.sites_at(self.checked_addresses(site));
         codes.insert(site.code.clone());
-        let here = codes.iter().flat_map(|code| [true, false].map(|it| self.index.at(code, it)));
+        let here = codes.iter().flat_map(|code| self.index.all_at(code));
         let mut names = BTreeSet::new();
-        for name in here.flatten().chain(self.index.of_databases()) {
+        for name in here.chain(self.index.of_databases()) {
             if names.insert(name) && names.len() * SHARE > self.services.len() {
                 return None;
             }

@@ -34,9 +34,18 @@ impl ServiceIndex {
     }
 
     /// The services that run at every site or name this one, and that have a health check or have none.
-    pub(super) fn at(&self, code: &SiteCode, is_checked: bool) -> impl Iterator<Item = &str> {
+    pub(super) fn at(
+        &self,
+        code: &SiteCode,
+        is_checked: bool,
+    ) -> impl Iterator<Item = &str> + use<'_> {
         let named = Heading::Site { code: code.clone(), is_checked };
         self.under(Heading::Everywhere { is_checked }).chain(self.under(named))
+    }
+
+    /// The services that run at every site or name this one, with or without a health check.
+    pub(super) fn all_at(&self, code: &SiteCode) -> impl Iterator<Item = &str> + use<'_> {
+        self.at(code, true).chain(self.at(code, false))
     }
 
     /// The services that point to a database or follow one.
