@@ -84,9 +84,6 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         group.clear_pending_move();
     }
     raft.runtime_config().elect(may_campaign(membership, group));
-    // Switch Raft's timer off for a leader without other members, which needs no heartbeats or elections.
-    let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
-    raft.runtime_config().tick(needs_ticks || membership != committed);
     let peers: BTreeMap<MemberId, String> = membership
         .nodes()
         .filter(|(id, _)| **id != group.id)
