@@ -221,7 +221,13 @@ fn text(record: &Record) -> Cow<'_, str> {
 
 /// Appends a JSON string.
 fn write_text(out: &mut Vec<u8>, text: &str) {
-    if serde_json::to_writer(&mut *out, text).is_err() {
+    // serde_json looks at one byte at a time. This test has no early exit, so it compiles to vector instructions.
+    let is_special = |byte: u8| (byte < b' ') | (byte == b'"') | (byte == b'\\');
+    if !text.bytes().fold(false, |found, byte| found | is_special(byte)) {
+        out.push(b'"');
+        out.extend_from_slice(text.as_bytes());
+        out.push(b'"');
+    } else if serde_json::to_writer(&mut *out, text).is_err() {
         // Writing into memory does not fail. If it ever did, the answer would still be JSON.
         let _ = out.write_all(br#""""#);
     }
@@ -303,6 +309,15 @@ mod tests {
         let revision = Revision(1);
         let value = Bytes::copy_from_slice(value.as_bytes());
         (key.into(), Record { value, created: revision, modified: revision })
+    }
+
+    #[test]
+    fn each_character_is_written_as_serde_json_writes_it() {
+        for text in ('\0'..='é').map(|it| format!("{0}{it}{0}", "v".repeat(40))) {
+            let mut written = Vec::new();
+            write_text(&mut written, &text);
+            assert_eq!(written, serde_json::to_vec(&text).unwrap());
+        }
     }
 
     #[test]
