@@ -164,9 +164,10 @@ impl Arguments {
 
     fn needs_etcd(&self) -> bool {
         let has_workloads = self.workloads().next().is_some();
+        let compares =
+            |part| matches!(part, &(Operation::Secure | Operation::Watch | Operation::Idle));
         (has_workloads && self.systems.contains(&Name::Etcd))
-            || self.operations.contains(&Operation::Secure)
-            || self.operations.contains(&Operation::Watch)
+            || self.operations.iter().any(compares)
     }
 }
 

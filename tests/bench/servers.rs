@@ -19,6 +19,8 @@ use crate::everyday::crawl;
 use crate::verdict::{Verdict, at_most, figure};
 use crate::{SETTLE, may_make_networks, median, progress};
 
+/// How often `apply`, each list and each failover are measured.
+const ROUNDS: usize = 3;
 const APPLY_GOAL_S: f64 = 10.0;
 /// How many times as long a task may take at ten times the size.
 const TENFOLD_GOAL: f64 = 12.0;
@@ -27,9 +29,10 @@ const QUARTER_GOAL_S: f64 = 1.0;
 /// The number of names with HTTPS checks. With thousands, the handshakes would saturate HAProxy and nginx.
 const HTTPS_NAMES: u32 = 100;
 /// The routes that list or summarise all sites or services.
-const LISTS: [&str; 8] = [
+const LISTS: [&str; 9] = [
     "/api/v1/status",
     "/api/v1/sites",
+    "/api/v1/site-check?providers=false",
     "/api/v1/dns/sites",
     "/api/v1/dns/services",
     "/api/v1/dns/checks",
@@ -69,8 +72,17 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
 /// Adds the verdicts for one number of names. Returns the milliseconds of each task whose growth is judged.
 async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeMap<String, f64> {
     progress(&format!("{names} names with two servers each"));
-    let (installation, apply_s) = Installation::start(farm, names, Scheme::Http).await;
-    verdicts.push(at_most(format!("`portolan apply` of {names} names, s"), APPLY_GOAL_S, apply_s));
+    let mut applies_s = Vec::new();
+    let installation = loop {
+        let (installation, apply_s) = Installation::start(farm, names, Scheme::Http).await;
+        applies_s.push(apply_s);
+        if applies_s.len() == ROUNDS {
+            break installation;
+        }
+    };
+    let (what, apply_s) =
+        (format!("`portolan apply` of {names} names, s"), median(applies_s.clone()));
+    verdicts.push(at_most(what, APPLY_GOAL_S, apply_s).of_rounds(&applies_s));
     let ours_us = farm.time_per_check_us(installation.daemon.running()).await;
     let mebibytes = installation.daemon.running().resident_bytes() >> 20;
     verdicts.push(figure(format!("a member with {names} names, MiB"), mebibytes as f64));
@@ -78,12 +90,18 @@ async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeM
     let mut times_ms = pages_and_lists_ms(&installation).await;
     times_ms.insert("`portolan apply`".to_owned(), apply_s * 1e3);
 
-    let one_s = installation.failover_s(farm, &[0]).await;
     let quarter = Vec::from_iter((0..names).filter(|it| Farm::is_in_quarter(*it)));
-    let quarter_s = installation.failover_s(farm, &quarter).await;
+    let (mut ones_s, mut quarters_s) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        ones_s.push(installation.failover_s(farm, &[0]).await);
+        quarters_s.push(installation.failover_s(farm, &quarter).await);
+    }
+    let (one_s, quarter_s) = (median(ones_s), median(quarters_s.clone()));
+    let more_s = Vec::from_iter(quarters_s.iter().map(|it| it - one_s));
     let what = format!("a quarter of {names} preferred servers silent, s more than one");
     let times = [("one, s", one_s), ("a quarter, s", quarter_s)];
-    verdicts.push(at_most(what, QUARTER_GOAL_S, quarter_s - one_s).beside(times));
+    verdicts
+        .push(at_most(what, QUARTER_GOAL_S, quarter_s - one_s).of_rounds(&more_s).beside(times));
 
     let what = format!("false alarms of a starved member with {names} names");
     verdicts.push(at_most(what, 0.0, false_alarms(&installation).await as f64));
@@ -105,7 +123,7 @@ async fn pages_and_lists_ms(installation: &Installation) -> BTreeMap<String, f64
     let mut times_ms = BTreeMap::from_iter(pages.map(|(path, it)| (format!("`{path}`"), it.ms)));
     for path in LISTS {
         let mut rounds = Vec::new();
-        for _ in 0..3 {
+        for _ in 0..ROUNDS {
             let began = Instant::now();
             let reply = client.get(path).await;
             assert_eq!(reply.status, 200, "{path}: {}", reply.body);

@@ -10,11 +10,10 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Writer, judged, outage_ms};
-use crate::verdict::Verdict;
-use crate::{SETTLE, any_moment, largest};
+use crate::verdict::{Verdict, figure};
+use crate::{SETTLE, any_moment, largest, median};
 
 pub(super) const NAME: &str = "www.shop.test";
-const ALONE_MS: f64 = 3_000.0;
 const WITH_EVERYTHING_MS: f64 = 6_000.0;
 /// Of Valkey and of Kvrocks in cluster mode. A replica set of each makes 20 masters.
 const SHARDS: usize = 9;
@@ -32,8 +31,9 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Vec<Verdict> {
         is_served_by_the_east(&sites).await;
     }
     drop(sites);
-    let alone =
-        judged("site silent → `local` answers with the spare, ms".to_owned(), ALONE_MS, &alone);
+    // The patience with a silent site grows with the TTL, so this time has no goal.
+    let what = "site silent → `local` answers with the spare, TTL of 5 s, ms".to_owned();
+    let alone = figure(what, median(alone.clone())).of_rounds(&alone);
     let (mut names, mut writes) = (vec![], vec![]);
     for _ in 0..if is_quick { 1 } else { 5 } {
         let (name_ms, write_ms) = with_everything(setup).await;
