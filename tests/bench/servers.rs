@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use portolan_tests::PATIENCE;
 use tokio::time::sleep;
 
 use self::farm::{Farm, Scheme};
@@ -29,10 +30,9 @@ const QUARTER_GOAL_S: f64 = 1.0;
 /// The number of names with HTTPS checks. With thousands, the handshakes would saturate HAProxy and nginx.
 const HTTPS_NAMES: u32 = 100;
 /// The routes that list or summarise all sites or services.
-const LISTS: [&str; 9] = [
+const LISTS: [&str; 8] = [
     "/api/v1/status",
     "/api/v1/sites",
-    "/api/v1/site-check?providers=false",
     "/api/v1/dns/sites",
     "/api/v1/dns/services",
     "/api/v1/dns/checks",
@@ -40,6 +40,8 @@ const LISTS: [&str; 9] = [
     "/api/v1/desired-state",
     "/metrics",
 ];
+/// The check of all sites. It tries every spare, which takes so long that it is measured only once.
+const SITE_CHECK: &str = "/api/v1/site-check?providers=false";
 /// The member is starved in this many cycles. In each, it stands still for longer than a check's timeout, and then runs
 /// for a moment.
 const STARVATION: (u32, Duration, Duration) =
@@ -118,12 +120,12 @@ async fn beside_haproxy(farm: &Farm, names: u32, scheme: Scheme, ours_us: f64) -
 }
 
 async fn pages_and_lists_ms(installation: &Installation) -> BTreeMap<String, f64> {
-    let client = installation.daemon.client();
+    let client = installation.daemon.client().waiting(PATIENCE);
     let pages = crawl::slowest_by_path(&client, &[]).await.into_iter();
     let mut times_ms = BTreeMap::from_iter(pages.map(|(path, it)| (format!("`{path}`"), it.ms)));
-    for path in LISTS {
+    for (path, count) in LISTS.map(|it| (it, ROUNDS)).into_iter().chain([(SITE_CHECK, 1)]) {
         let mut rounds = Vec::new();
-        for _ in 0..ROUNDS {
+        for _ in 0..count {
             let began = Instant::now();
             let reply = client.get(path).await;
             assert_eq!(reply.status, 200, "{path}: {}", reply.body);

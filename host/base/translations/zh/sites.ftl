@@ -21,6 +21,7 @@ site-check-fails = 检查 { $target } 失败：{ $reason }
 site-check-hook-before = 检查须在依赖它的阶段之前（`before`）运行
 site-check-hook-get = 检查会被反复发送，因此只能是不带请求体的 GET
 site-check-lacks-credential = 没有用于检查的凭据 { $name }；请用 `portolan site credential set { $name } --origin checks --value-file FILE` 设置
+site-check-of-all-too-long = 检查全部 { $all } 个站点约需 { $seconds } 秒，超出单次请求的时限：请用 `portolan site check SITE` 检查单个站点，或在 `portolan status` 中查看所有站点的风险
 site-check-passes = 检查 { $target } 通过
 site-check-sends-credential = { $user } 的检查在使用凭据 { $name }：请先修改该检查
 site-clients-service-keep-dead-answer = 服务 { $name } 的客户端会继续使用失效的应答 { $seconds } 秒：请降低其 TTL，或设置 `max_recovery_ms`

@@ -18,6 +18,7 @@
 
 mod caller;
 mod catalogue;
+mod check_time;
 pub mod data;
 mod forecaster;
 mod group_evidence;

@@ -12,10 +12,12 @@ use portolan_site_model::{
 };
 use portolan_types::now_ms;
 use prometheus::Registry;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::caller::HookCaller;
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
+use crate::check_time::check_pace;
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::layout::LayoutCache;
 use crate::leader::{self, Gauges};
@@ -218,8 +220,9 @@ impl Sites {
             Some(site) => vec![self.show(site).await?],
             None => self.list().await?,
         };
-        let mut forecasts = Vec::new();
-        for site in sites {
+        let (mut forecasts, began) = (Vec::new(), Instant::now());
+        for site in &sites {
+            check_pace(forecasts.len(), sites.len(), began.elapsed())?;
             forecasts
                 .push(self.forecaster.one(&loss_of(&site.name), effort_of(asks_providers)).await?);
         }

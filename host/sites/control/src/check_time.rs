@@ -1,0 +1,43 @@
+//! The time limit of a check of all sites.
+
+use std::time::Duration;
+
+use portolan_site_model::SitesError;
+use portolan_types::message;
+
+/// The check must end before the HTTP API gives up on its request, which it does after 90 s.
+const LIMIT: Duration = Duration::from_secs(85);
+/// The first forecasts may wait for new health checks or for a provider. So the pace is judged only after this many
+/// forecasts and this much time.
+const SAMPLE: (usize, Duration) = (100, Duration::from_secs(15));
+
+/// Fails if the forecasts of `all` sites would exceed the limit, given that `done` of them took `elapsed`.
+pub(crate) fn check_pace(done: usize, all: usize, elapsed: Duration) -> Result<(), SitesError> {
+    if done < SAMPLE.0 || elapsed < SAMPLE.1 {
+        return Ok(());
+    }
+    let expected = elapsed.mul_f64(all as f64 / done as f64);
+    if expected <= LIMIT {
+        return Ok(());
+    }
+    Err(SitesError::Conflict(message!(
+        "site-check-of-all-too-long",
+        "checking all {all} sites would take about {seconds} s, which is too long for one request: check one with \
+         `portolan site check SITE`, or see the risks of all sites in `portolan status`",
+        seconds = expected.as_secs()
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_check_that_cannot_end_in_time_is_refused() {
+        let pace = |done, all, seconds| check_pace(done, all, Duration::from_secs(seconds));
+        assert!(pace(1, 4, 30).is_ok() && pace(100, 10_000, 5).is_ok());
+        assert!(pace(2_500, 10_000, 20).is_ok());
+        let refusal = pace(500, 10_000, 20).unwrap_err().to_string();
+        assert!(refusal.contains("about 400 s"), "{refusal}");
+    }
+}
