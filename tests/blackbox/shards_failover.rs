@@ -20,7 +20,9 @@ async fn a_replica_takes_over_from_a_master_that_dies_and_the_old_one_comes_back
     assert_eq!(stage.nodes[1].value(&key).await, Ok(Some("value".into())));
     let event = stage.event("failover").await;
     let text = event["text"].as_str().unwrap();
-    assert!(text.contains("3 of 3 voters cannot reach"), "{text}");
+    // The leader waits only briefly for the third vote, which `count_votes` tests on virtual time.
+    let votes = ["2 of 3 voters cannot reach", "3 of 3 voters cannot reach"];
+    assert!(votes.iter().any(|it| text.contains(it)), "{text}");
     stage.event("node-down").await;
 
     stage.nodes[0].restart().await;
