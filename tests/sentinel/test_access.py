@@ -27,6 +27,9 @@ def test_a_client_needs_tls_and_a_token_although_the_api_is_open(group):
 
 def test_a_token_sees_its_namespace_until_it_is_revoked(group):
     token = group.new_token("blog", "blog/*")
+    # The Sentinel port learns of new voters a moment late, and the event below names the quorum.
+    with ReplicaSet(group, "shop/first", 1), group.connect(group.token) as admin:
+        eventually("a quorum of two", lambda: as_dict(admin("SENTINEL MASTER shop/first"))["quorum"] == "2")
     with group.connect(token) as client, group.connect(token) as events:
         events("PSUBSCRIBE *")
         with ReplicaSet(group, "shop/orders", 1), ReplicaSet(group, "blog/posts", 1) as posts:
