@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use portolan_store::Raft;
 use portolan_store::raft::TypeConfig;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep;
 
 use crate::member::WeakMember;
 
@@ -45,16 +45,16 @@ pub(crate) async fn run(raft: Raft, member: WeakMember) {
     let mut server = raft.server_metrics();
     while let Some(member) = member.upgrade() {
         let (_, (election_ms, _)) = member.timing();
-        let (timeout, now) = (Duration::from_millis(election_ms), Instant::now());
-        let heard = *member.core().leader_contact.lock();
+        let (timeout, silence) = (Duration::from_millis(election_ms), member.leader_silence());
         drop(member);
         let need = Need::of(&server.borrow_watched());
-        let due = heard.map(|it| it + timeout).filter(|it| need == Need::InSilence && *it > now);
-        raft.runtime_config().tick(need != Need::Never && due.is_none());
+        let silence = silence.filter(|it| need == Need::InSilence && *it < timeout);
+        raft.runtime_config().tick(need != Need::Never && silence.is_none());
+        let pause = timeout.saturating_sub(silence.unwrap_or_default());
         tokio::select! {
             changed = server.changed() => if changed.is_err() { return },
             // A silent leader that speaks again changes no metric, so look again after a timeout.
-            () = sleep_until(due.unwrap_or(now + timeout)), if need == Need::InSilence => {}
+            () = sleep(pause), if need == Need::InSilence => {}
         }
     }
 }
