@@ -3,7 +3,6 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::Request;
 use axum::handler::Handler;
@@ -11,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt;
 use http::{Method, StatusCode, header};
 use portolan_access::{Identity, Scope, Target, Verb};
-use portolan_types::message;
+use portolan_types::{HANDLER_TIME, message};
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
@@ -23,10 +22,6 @@ use crate::http_metrics::{HttpMetrics, RouteMetrics};
 use crate::permitted_body::{count, counted_length, hold};
 use crate::route::{Answer, AnyHandler};
 use crate::{ApiError, ApiState};
-
-/// The timeout of a handler, as a last resort so that no client waits forever. It exceeds every wait inside a handler,
-/// of which the longest is 60 s for a membership change.
-const HANDLER_TIME: Duration = Duration::from_secs(90);
 
 /// The middleware of one route, with its handlers. It is a single axum handler, because each tower layer would cost
 /// several allocations per request. `Clone` is cheap.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use portolan_site_model::SitesError;
-use portolan_types::message;
+use portolan_types::{HANDLER_TIME, message};
 
-/// The check must end before the HTTP API gives up on its request, which it does after 90 s.
-const LIMIT: Duration = Duration::from_secs(85);
+/// The check must end before the HTTP API gives up on its request.
+const LIMIT: Duration = HANDLER_TIME.saturating_sub(Duration::from_secs(5));
 /// The first forecasts may wait for new health checks or for a provider. So the pace is judged only after this many
 /// forecasts and this much time.
 const SAMPLE: (usize, Duration) = (100, Duration::from_secs(15));

@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use portolan_types::HANDLER_TIME;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response, Url};
@@ -26,8 +27,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const LIVENESS_PATH: &str = "/healthz";
 /// The path that answers with success if the member has a leader.
 const READINESS_PATH: &str = "/readyz";
-/// The time limit of a whole request: longer than the server's own of 90 s, so that its answer arrives.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
+/// The time limit of a whole request: longer than the server's own, so that its answer arrives.
+const REQUEST_TIMEOUT: Duration = HANDLER_TIME.saturating_add(Duration::from_secs(10));
 
 /// The size limits in MiB of a response that is not a stream, and of an error response.
 const MAX_ANSWER_MIB: usize = 512;
