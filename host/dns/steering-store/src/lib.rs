@@ -57,7 +57,7 @@ pub use self::per_name::{NameDocument, NameDocuments, NameWrite};
 pub use self::restored::restore_zones;
 pub use self::scope::Scope;
 pub use self::served::{AttributesAt, ClientTtls};
-pub use self::snapshot::{SnapshotFeed, SnapshotHealth, SteeringSnapshot};
+pub use self::snapshot::{SiteDocuments, SnapshotFeed, SnapshotHealth, SteeringSnapshot};
 pub use self::status::{ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus};
 pub use self::upgrade::split_old_documents;
 pub use self::watched::{WatchedZone, takes_place_of, why_unchangeable};

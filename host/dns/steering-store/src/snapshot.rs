@@ -9,6 +9,7 @@ mod health;
 mod service_health;
 mod service_index;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -27,6 +28,7 @@ use portolan_lines::{
 use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
 use self::derived::DerivedCache;
+pub use self::derived::SiteDocuments;
 pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
 use self::service_index::ServiceIndex;
@@ -355,6 +357,19 @@ impl SteeringSnapshot {
                 keys.iter().filter_map(|it| Some(&self.sites.get(it)?.document)).collect()
             }
             None => self.sites.values().map(|it| &it.document).collect(),
+        }
+    }
+
+    /// [`Self::sites_of`] a service, in the form that line assignment takes. A service that runs at every site borrows
+    /// the copy of [`Self::all_sites`] that `all` returns.
+    pub fn site_list_of<'a>(
+        &self,
+        service: &Service,
+        all: impl FnOnce() -> &'a [Site],
+    ) -> Cow<'a, [Site]> {
+        match service.own_sites() {
+            Some(_) => self.sites_of(service).into_iter().cloned().collect(),
+            None => Cow::Borrowed(all()),
         }
     }
 

@@ -9,13 +9,12 @@ use portolan_consensus::Consistency::Stale;
 use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
     AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
-    Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
+    Layout, Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
     SiteView, SitesError, Traffic, is_same_site,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
 use crate::catalogue::NamedDocument as _;
-use crate::layout::{Layout, LayoutCache};
 use crate::progress::SitesState;
 use crate::resources::forecast::{self as resources, Assumed};
 use crate::resources::{Fleet, states};
@@ -36,7 +35,6 @@ pub(crate) struct Forecaster {
     pub(crate) data: Arc<dyn Data>,
     pub(crate) witness: Arc<Witness>,
     pub(crate) fleet: Arc<Fleet>,
-    pub(crate) layouts: LayoutCache,
 }
 
 impl Forecaster {
@@ -176,16 +174,10 @@ impl Forecaster {
         portolan_types::messages::json::answer(&answer)
     }
 
-    /// Finds where the addresses, the members and the database nodes are. Fails unless this member leads.
-    pub(crate) async fn layout(&self) -> Result<Arc<Layout>, SitesError> {
-        self.member.confirm_leadership().await?;
-        self.locate().await
-    }
-
     /// Assigns a site to each database node that has none configured, by looking up the node's address. Returns the
     /// layout that it used.
     pub(crate) async fn locate(&self) -> Result<Arc<Layout>, SitesError> {
-        let layout = self.layouts.current(&self.member, &*self.traffic).await?;
+        let layout = self.traffic.layout().await?;
         if self.member.has_feature(Feature::Evidence) {
             self.data.locate(&layout.book).await?;
         }
@@ -193,20 +185,21 @@ impl Forecaster {
     }
 
     async fn here(&self, scenario: &Scenario, effort: Effort) -> Result<Forecast, SitesError> {
-        self.within(&*self.layout().await?, scenario, effort).await
+        self.member.confirm_leadership().await?;
+        self.within(&*self.locate().await?, scenario, effort).await
     }
 
     /// Makes a forecast on the leader.
     pub(crate) async fn within(
         &self,
-        Layout { book, sites }: &Layout,
+        Layout { book, members }: &Layout,
         scenario: &Scenario,
         effort: Effort,
     ) -> Result<Forecast, SitesError> {
         let (site, view) = (&scenario.site, self.member.view());
         let (_, (_, election_ms)) = self.member.timing();
-        let whole = quorum::without(&view, sites, BTreeSet::new(), election_ms);
-        let rest = quorum::without(&view, sites, quorum::members_at(sites, site), election_ms);
+        let whole = quorum::without(&view, members, BTreeSet::new(), election_ms);
+        let rest = quorum::without(&view, members, quorum::members_at(members, site), election_ms);
         // When forecasting a site's loss, assume that the Raft members at that site are gone. A planned move leaves
         // them running.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };

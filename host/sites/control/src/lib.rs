@@ -22,7 +22,6 @@ mod check_time;
 pub mod data;
 mod forecaster;
 mod group_evidence;
-mod layout;
 mod leader;
 mod listeners;
 mod plans;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_consensus::GroupView;
-use portolan_site_model::{QuorumForecast, Risk, RiskKind, TrafficSite, is_same_site};
+use portolan_site_model::{QuorumForecast, Risk, RiskKind, SiteMembers, is_same_site};
 use portolan_types::{MemberId, Message, message};
 
 /// A member that has not answered the leader for this many milliseconds is not counted towards the quorum.
@@ -11,11 +11,11 @@ const SILENT_MS: u64 = 3_000;
 
 /// The members that would be lost with a site. A member that is listed under another site as well is not included,
 /// because it stays reachable through that site's uplink.
-pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId> {
+pub(crate) fn members_at(sites: &SiteMembers, site: &str) -> BTreeSet<MemberId> {
     let (here, elsewhere): (Vec<_>, Vec<_>) =
-        sites.iter().partition(|it| is_same_site(&it.name, site));
-    let members = here.into_iter().flat_map(|it| &it.members).copied();
-    members.filter(|id| !elsewhere.iter().any(|it| it.members.contains(id))).collect()
+        sites.iter().partition(|(name, _)| is_same_site(name, site));
+    let members = here.into_iter().flat_map(|(_, members)| members).copied();
+    members.filter(|id| !elsewhere.iter().any(|(_, members)| members.contains(id))).collect()
 }
 
 /// The leader itself, and the members that it has recently heard from.
@@ -30,14 +30,14 @@ pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId
 /// group.
 pub(crate) fn without(
     view: &GroupView,
-    sites: &[TrafficSite],
+    sites: &SiteMembers,
     lost: BTreeSet<MemberId>,
     election_ms: u64,
 ) -> QuorumForecast {
     let voters = || view.members.iter().filter(|it| view.is_voter(it.id));
     let mut left = answering(view, election_ms);
     left.retain(|id| view.is_voter(*id) && !lost.contains(id));
-    let is_placed = |id: &MemberId| sites.iter().any(|site| site.members.contains(id));
+    let is_placed = |id: &MemberId| sites.values().any(|members| members.contains(id));
     QuorumForecast {
         is_kept: view.voters.iter().all(|set| 2 * set.intersection(&left).count() > set.len()),
         voters: voters().count(),

@@ -19,7 +19,6 @@ use crate::caller::HookCaller;
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::check_time::check_pace;
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
-use crate::layout::LayoutCache;
 use crate::leader::{self, Gauges};
 use crate::listeners::Listeners;
 use crate::plans::Plans;
@@ -89,7 +88,6 @@ impl Sites {
             witness: Arc::new(witness),
             traffic: ports.traffic,
             data: ports.data,
-            layouts: LayoutCache::default(),
         };
         Ok(Arc::new(Self {
             plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
@@ -112,7 +110,6 @@ impl Sites {
             data: Arc::clone(&self.forecaster.data).through(member),
             fleet: Arc::clone(&self.forecaster.fleet),
             witness: Arc::clone(&self.forecaster.witness),
-            layouts: LayoutCache::default(),
         };
         Self {
             plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
@@ -239,7 +236,7 @@ impl Sites {
         };
         if let Some(out) = &status.evacuation {
             status.evacuated_members =
-                members_at(&self.forecaster.traffic.sites().await?, &out.site);
+                members_at(&self.forecaster.traffic.layout().await?.members, &out.site);
         } else {
             let (_, readiness) =
                 self.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;

@@ -88,7 +88,8 @@ pub(crate) async fn longest(
     plan: &Plan,
 ) -> Result<(Option<Stall>, bool), SitesError> {
     let member = &sites.store.member;
-    let at_site = members_at(&sites.forecaster.traffic.sites().await?, &plan.scenario.site);
+    let layout = sites.forecaster.traffic.layout().await?;
+    let at_site = members_at(&layout.members, &plan.scenario.site);
     let mut voters = member.voters();
     if voters.iter().any(|id| !at_site.contains(id)) {
         voters.retain(|id| !at_site.contains(id));

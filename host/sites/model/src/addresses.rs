@@ -1,13 +1,25 @@
-//! Which site an address belongs to.
+//! Which site an address or a member belongs to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use portolan_types::{Message, message};
+use portolan_types::{MemberId, Message, message};
 use url::{Host, Url};
 
 use crate::evidence::{Dependency, DependencyKind, Proof};
 use crate::names::is_same_site;
+
+/// Where the addresses and the members are.
+#[derive(Debug, Default)]
+pub struct Layout {
+    /// The sites of each address.
+    pub book: AddressBook,
+    /// The members at each site that has any.
+    pub members: SiteMembers,
+}
+
+/// The members at each site, by the site's name.
+pub type SiteMembers = BTreeMap<String, BTreeSet<MemberId>>;
 
 /// Maps each IP address to the sites that have it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

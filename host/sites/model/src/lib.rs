@@ -2,7 +2,7 @@
 //!
 //! * `forecast`: what happens if a site dies, is evacuated, or returns.
 //! * `evidence`, `trial`: what a forecast depends on, and how that is proven. `addresses`: which site an address
-//!   belongs to.
+//!   or a member belongs to.
 //! * `plan`, `step`: an evacuation or a return, and how far it has come.
 //! * `hook`, `credential`: steps that an operator adds to plans, and their secrets. `window`: schedules.
 //! * `resource`, `resource_state`: something that a plugin moves with its site, and its observed state.
@@ -29,7 +29,7 @@ mod view;
 mod window;
 mod words;
 
-pub use addresses::{AddressBook, address_in};
+pub use addresses::{AddressBook, Layout, SiteMembers, address_in};
 pub use credential::{Credential, CredentialView};
 pub use error::SitesError;
 pub use evidence::{Dependency, DependencyKind, Evidence, Grounds, Need, Proof};

@@ -14,7 +14,7 @@ use portolan_consensus::Member;
 use portolan_types::{MemberId, Message};
 use tokio_util::sync::CancellationToken;
 
-use crate::addresses::AddressBook;
+use crate::addresses::{AddressBook, Layout};
 use crate::error::SitesError;
 use crate::evidence::{Evidence, Need};
 use crate::forecast::{LineMove, MasterMove, QuorumForecast, Risk, Scenario};
@@ -125,8 +125,8 @@ pub trait Traffic: Send + Sync {
         effort: Effort,
     ) -> Result<TrafficForecast, SitesError>;
 
-    /// The addresses of all sites.
-    async fn addresses(&self) -> Result<AddressBook, SitesError>;
+    /// The addresses and the members of all sites. Cheap while they do not change.
+    async fn layout(&self) -> Result<Arc<Layout>, SitesError>;
 
     /// Runs tests that help to predict the effects of losing or moving a site. `trials` holds either several tests of
     /// health checks, or one test of a DNS provider. Returns a result for each test. May be called on any member.

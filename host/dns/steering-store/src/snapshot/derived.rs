@@ -18,39 +18,45 @@ pub(super) struct DerivedCache {
     tables: Arc<Mutex<Arc<Derived>>>,
     /// The addresses are kept apart, because forecasts ask for those of changed copies. That must not evict the other
     /// tables, which cost far more.
-    addresses: Arc<Mutex<Addresses>>,
+    addresses: Arc<Mutex<(SiteDocuments, Arc<SiteAddresses>)>>,
 }
 
-/// The addresses of all sites, and the documents that they were taken from.
+/// A snapshot's sites and their detected addresses. A cache keeps them to tell whether a later snapshot has others.
 #[derive(Default)]
-struct Addresses {
+pub struct SiteDocuments {
     sites: DocumentMap<Site>,
     detected: DocumentMap<DetectedAddresses>,
-    table: Arc<SiteAddresses>,
+}
+
+impl SiteDocuments {
+    /// Whether `snapshot` still shares these documents. It compares no contents, so it takes constant time.
+    pub fn are_those_of(&self, snapshot: &SteeringSnapshot) -> bool {
+        self.sites.ptr_eq(&snapshot.sites) && self.detected.ptr_eq(&snapshot.detected)
+    }
 }
 
 /// The tables, and the documents from which they are computed when they are first needed.
 #[derive(Default)]
 struct Derived {
-    sites: DocumentMap<Site>,
+    sites: SiteDocuments,
     services: DocumentMap<Service>,
-    detected: DocumentMap<DetectedAddresses>,
     targets: OnceLock<Arc<Targets>>,
     values: OnceLock<Arc<HashSet<String>>>,
     sites_at: OnceLock<HashMap<IpAddr, Vec<SiteCode>>>,
 }
 
 impl SteeringSnapshot {
+    /// The documents on which the sites' addresses and members depend.
+    pub fn site_documents(&self) -> SiteDocuments {
+        SiteDocuments { sites: self.sites.clone(), detected: self.detected.clone() }
+    }
+
     fn derived(&self) -> Arc<Derived> {
         let mut known = self.derived.tables.lock();
-        if !(known.sites.ptr_eq(&self.sites)
-            && known.services.ptr_eq(&self.services)
-            && known.detected.ptr_eq(&self.detected))
-        {
+        if !(known.sites.are_those_of(self) && known.services.ptr_eq(&self.services)) {
             *known = Arc::new(Derived {
-                sites: self.sites.clone(),
+                sites: self.site_documents(),
                 services: self.services.clone(),
-                detected: self.detected.clone(),
                 ..Derived::default()
             });
         }
@@ -82,13 +88,12 @@ impl SteeringSnapshot {
 
     /// The known addresses of all sites.
     pub fn addresses(&self) -> Arc<SiteAddresses> {
-        let mut known = self.derived.addresses.lock();
-        if !(known.sites.ptr_eq(&self.sites) && known.detected.ptr_eq(&self.detected)) {
-            let table = Arc::new(self.addresses_at(self.sites.values().map(|it| &it.document)));
-            *known =
-                Addresses { sites: self.sites.clone(), detected: self.detected.clone(), table };
+        let (documents, table) = &mut *self.derived.addresses.lock();
+        if !documents.are_those_of(self) {
+            *table = Arc::new(self.addresses_at(self.sites.values().map(|it| &it.document)));
+            *documents = self.site_documents();
         }
-        Arc::clone(&known.table)
+        Arc::clone(table)
     }
 
     /// The addresses at which a site may be checked.

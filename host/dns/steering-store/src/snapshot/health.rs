@@ -60,12 +60,10 @@ impl<'a> SnapshotHealth<'a> {
         self.holds_until_ms.fetch_min(at_ms, Ordering::Relaxed);
     }
 
-    /// [`SteeringSnapshot::sites_of`] a service, in the form that line assignment takes.
+    /// [`SteeringSnapshot::site_list_of`] a service.
     pub fn sites_of(&self, service: &Service) -> Cow<'_, [Site]> {
-        match service.own_sites() {
-            Some(_) => self.snapshot.sites_of(service).into_iter().cloned().collect(),
-            None => Cow::Borrowed(self.all_sites.get_or_init(|| self.snapshot.all_sites())),
-        }
+        let all = || self.all_sites.get_or_init(|| self.snapshot.all_sites()).as_slice();
+        self.snapshot.site_list_of(service, all)
     }
 
     /// The health of a site as a whole.

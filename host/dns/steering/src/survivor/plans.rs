@@ -68,7 +68,7 @@ impl SurvivorPlan {
         for (stored, survivor) in services {
             plan.interval_ms = plan.interval_ms.max(survivor.interval_ms);
             plan.revision = plan.revision.max(stored.modified.0);
-            let own = Vec::from_iter(snapshot.sites_of(&stored.document).into_iter().cloned());
+            let own = snapshot.site_list_of(&stored.document, || &sites);
             plan.add(&stored.document, &own, &addresses, snapshot.evacuated());
         }
         Some(plan)

@@ -18,11 +18,12 @@ pub(super) async fn leave(
     site: &str,
     to: Option<&str>,
 ) -> Result<Message, SitesError> {
-    let (member, all) = (&sites.store.member, sites.forecaster.traffic.sites().await?);
+    let layout = sites.forecaster.traffic.layout().await?;
+    let (member, all) = (&sites.store.member, &layout.members);
     let mut leader = member.id();
-    let quorum = without(&member.view(), &all, members_at(&all, site), 0);
+    let quorum = without(&member.view(), all, members_at(all, site), 0);
     if quorum.lost.contains(&leader) {
-        let preferred = to.map(|to| members_at(&all, to)).unwrap_or_default();
+        let preferred = to.map(|to| members_at(all, to)).unwrap_or_default();
         // Choose the new Raft leader, preferring voters that belong to a site. A voter without a site is only a
         // tie-breaker, and may run on a weak machine.
         let best = quorum

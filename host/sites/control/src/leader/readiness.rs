@@ -73,13 +73,13 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<bool, SitesE
 /// of redundancy is expected then.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     let forecaster = &sites.forecaster;
-    forecaster.locate().await?;
+    let layout = forecaster.locate().await?;
     let (all, (_, state)) = (forecaster.sites().await?, sites.store.state(Stale).await?);
     let (mut found, mut worked) = (Vec::new(), Duration::ZERO);
     if all.len() < 2 || state.evacuation.is_some() {
         return Ok(found);
     }
-    let layout = forecaster.layout().await?;
+    forecaster.member.confirm_leadership().await?;
     for site in all {
         let loss = loss_of(&site.name);
         let (forecast, work) = with_work(forecaster.within(&layout, &loss, Effort::Routine)).await;

@@ -103,10 +103,11 @@ async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
 async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     let (store, forecaster) = (&sites.store, &sites.forecaster);
     let resource_read = states::revision(store, name, Stale).await?;
-    let ((state_read, before), book) =
-        (states::load(&store.member, name).await?, forecaster.traffic.addresses().await?);
-    let observation =
-        async { forecaster.fleet.existing(store, name).await?.observe(&before, &book).await };
+    let ((state_read, before), layout) =
+        (states::load(&store.member, name).await?, forecaster.traffic.layout().await?);
+    let observation = async {
+        forecaster.fleet.existing(store, name).await?.observe(&before, &layout.book).await
+    };
     let mut after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
     after.switched_ms.take_if(|_| !store.member.has_feature(Feature::Effects));
     let now_ms = after.observed_ms;

@@ -60,9 +60,10 @@ impl Move<'_> {
         let (sites, name, fleet) = (self.sites, self.name, &self.sites.forecaster.fleet);
         let (store, turn) = (&sites.store, fleet.turn(name));
         let _alone = turn.moving.lock().await;
-        let (handle, book) =
-            (fleet.existing(store, name).await?, sites.forecaster.traffic.addresses().await?);
-        let now = handle.refreshed(&states::load(&store.member, name).await?.1, &book).await?;
+        let (handle, layout) =
+            (fleet.existing(store, name).await?, sites.forecaster.traffic.layout().await?);
+        let now =
+            handle.refreshed(&states::load(&store.member, name).await?.1, &layout.book).await?;
         if let Some(candidates) = successors(&now) {
             let target = self.admit(&handle, &now, &candidates).await?;
             handle.resource.check_managed().map_err(|refusal| {
@@ -101,7 +102,7 @@ impl Move<'_> {
         let deadline = Instant::now() + RESULT_WITHIN;
         loop {
             let (_, stored) = states::load(&store.member, name).await?;
-            let now = handle.refreshed(&stored, &book).await?;
+            let now = handle.refreshed(&stored, &layout.book).await?;
             let is_there = now.sole_active().is_some() && successors(&now).is_none();
             if is_there && stored.active == now.active {
                 return Ok(());

@@ -1,15 +1,11 @@
 use portolan_consensus::{GroupView, MemberView};
 
-use super::*;
 use crate::quorum::{members_at, without};
 
 /// Whether a group of three voters, led by member 1, keeps its quorum without the site `east`.
 fn is_kept(east: &[u64], west: &[u64], silent: Option<u64>) -> bool {
-    let sites = [("east", east), ("west", west)].map(|(name, members)| TrafficSite {
-        name: name.into(),
-        members: members.iter().copied().collect(),
-        ..Default::default()
-    });
+    let sites = [("east", east), ("west", west)];
+    let sites = sites.map(|(name, ids)| (name.into(), ids.iter().copied().collect())).into();
     let member = |id| MemberView {
         id,
         heard_ms: Some(if silent == Some(id) { 60_000 } else { 10 }),

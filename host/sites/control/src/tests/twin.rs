@@ -58,8 +58,8 @@ impl Traffic for Twin {
         })
     }
 
-    async fn addresses(&self) -> Result<AddressBook, SitesError> {
-        Ok(AddressBook::default())
+    async fn layout(&self) -> Result<Arc<Layout>, SitesError> {
+        Ok(Arc::default())
     }
 
     async fn try_out(&self, _: &[&Trial], _: Effort) -> Vec<Finding> {

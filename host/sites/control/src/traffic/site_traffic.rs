@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use portolan_consensus::Member;
 use portolan_consensus::documents::DocumentError;
 use portolan_site_model::{
-    AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
+    ClusterName, DataForecast, DataSites, Effort, Finding, Followers, Layout, LineMove, Need,
     QuorumForecast, Scenario, Services, SitesError, Traffic, TrafficForecast, TrafficSite, Trial,
     address_in,
 };
@@ -18,6 +18,7 @@ use portolan_types::{ErrorKind, Message, ToMessage as _};
 use crate::listeners;
 use crate::traffic::followers::FollowerCache;
 use crate::traffic::forecast::TrafficForecaster;
+use crate::traffic::layout::LayoutCache;
 use crate::traffic::visits::Visits;
 use crate::traffic::{differences, evacuation, followers, provider_trial, sites, spares, verify};
 
@@ -27,6 +28,7 @@ pub struct SiteTraffic {
     steering: Arc<Steering>,
     forecaster: Arc<TrafficForecaster>,
     followers: Arc<FollowerCache>,
+    layout: Arc<LayoutCache>,
     visits: Arc<Visits>,
 }
 
@@ -37,6 +39,7 @@ impl SiteTraffic {
         Self {
             forecaster: Arc::new(TrafficForecaster::new(Arc::clone(&steering))),
             followers: Arc::default(),
+            layout: Arc::default(),
             visits: Arc::default(),
             steering,
         }
@@ -50,13 +53,14 @@ impl Traffic for SiteTraffic {
     }
 
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
-        let snapshot = self.steering.store.current_snapshot().await;
-        Ok(sites::all(&snapshot.map_err(sites_error)?, self.steering.member().addresses()))
+        let snapshot = self.steering.store.current_snapshot().await.map_err(sites_error)?;
+        let layout = self.layout.of(&snapshot, self.steering.member().addresses());
+        Ok(sites::all(&snapshot, &layout.members))
     }
 
-    async fn addresses(&self) -> Result<AddressBook, SitesError> {
-        let snapshot = self.steering.store.current_snapshot().await;
-        Ok(sites::address_book(&snapshot.map_err(sites_error)?))
+    async fn layout(&self) -> Result<Arc<Layout>, SitesError> {
+        let snapshot = self.steering.store.current_snapshot().await.map_err(sites_error)?;
+        Ok(self.layout.of(&snapshot, self.steering.member().addresses()))
     }
 
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {

@@ -1,23 +1,13 @@
-//! The sites of DNS steering, with the lines that they serve and the members at their addresses.
+//! The sites of DNS steering, with their health and the lines that they serve.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use portolan_dns::{LineCode, SiteCode};
-use portolan_lines::{Intent, Site};
-use portolan_site_model::{AddressBook, ServedLine, TrafficSite};
+use portolan_lines::Intent;
+use portolan_site_model::{ServedLine, SiteMembers, TrafficSite};
 use portolan_steering_store::{FormerAnswers, SnapshotHealth, SteeringSnapshot};
-use portolan_types::{MemberId, now_ms};
-
-/// Maps addresses to their sites. Sites with a host name are left out: their addresses are those of a CDN or a load
-/// balancer, where no member or node runs.
-pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
-    let sites = snapshot.sites.values().map(|it| &it.document);
-    let all = snapshot.addresses_at(sites.filter(|it| it.host.is_none()));
-    all.into_iter()
-        .flat_map(|((code, _), all)| all.into_iter().map(move |it| (it, code.to_string())))
-        .collect()
-}
+use portolan_types::now_ms;
 
 /// The record values (addresses and host names) that point to one site, and those that point to any site.
 pub(crate) struct PlaceValues {
@@ -50,16 +40,8 @@ impl PlaceValues {
     }
 }
 
-/// All sites, with their health, lines and members. A member that no site names belongs to the site that has its
-/// address.
-pub(crate) fn all(
-    snapshot: &SteeringSnapshot,
-    mut members: BTreeMap<MemberId, String>,
-) -> Vec<TrafficSite> {
-    let named =
-        |site: &Site| BTreeSet::from_iter(site.other_members.iter().copied().chain(site.member));
-    members.retain(|id, _| snapshot.sites.values().all(|it| !named(&it.document).contains(id)));
-    let book = address_book(snapshot);
+/// All sites, with their health, lines and members.
+pub(crate) fn all(snapshot: &SteeringSnapshot, members: &SiteMembers) -> Vec<TrafficSite> {
     let mut served: BTreeMap<&SiteCode, BTreeMap<&LineCode, usize>> = BTreeMap::new();
     for (line, families) in snapshot.owners.values().flat_map(|it| it.document.lines.iter()) {
         let mut codes = Vec::from_iter(families.values().flat_map(|owner| &owner.sites));
@@ -73,7 +55,6 @@ pub(crate) fn all(
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
     let sites = snapshot.sites.values().map(|it| &it.document).map(|site| {
         let lines = served.remove(&site.code).into_iter().flatten();
-        let found = members.iter().filter(|(_, address)| book.is_at(address, site.code.as_str()));
         TrafficSite {
             name: site.code.to_string(),
             is_healthy: match site.intent {
@@ -85,7 +66,7 @@ pub(crate) fn all(
             is_up_itself: site.intent == Intent::Auto && health.site(site).is_alive(),
             is_lost: site.intent == Intent::Auto
                 && health.site(site) == portolan_lines::Health::Down,
-            members: found.map(|(id, _)| *id).chain(named(site)).collect(),
+            members: members.get(site.code.as_str()).cloned().unwrap_or_default(),
             lines: lines
                 .map(|(line, services)| ServedLine { line: line.to_string(), services })
                 .collect(),

@@ -18,7 +18,8 @@ use tokio::time::timeout;
 
 use super::fixed_names::FixedNames;
 use super::records::Names;
-use crate::traffic::sites::{PlaceValues, address_book};
+use crate::traffic::layout::address_book;
+use crate::traffic::sites::PlaceValues;
 
 const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
 /// The limits for resolving CNAME and ALIAS targets in zones that Portolan does not manage: the number of names per

@@ -21,7 +21,8 @@ use portolan_types::{MemberId, Message, ToMessage as _, message};
 use super::outcome::{MoveKind, Outcome};
 use super::settled_zones::SettledZones;
 use crate::listeners;
-use crate::traffic::sites::{PlaceValues, address_book};
+use crate::traffic::layout::address_book;
+use crate::traffic::sites::PlaceValues;
 
 const DNS_PORT: u16 = 53;
 /// A provider's quota counts as too small if the last change would have to wait longer than this.

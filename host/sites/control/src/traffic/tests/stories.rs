@@ -1,6 +1,8 @@
 //! Tests on a running member of site evacuations, of DNS services that follow a cluster's masters, and of forecast
 //! risks.
 
+use std::sync::Arc;
+
 use portolan_dns::ProviderError;
 use portolan_dns::fixtures::key;
 use portolan_lines::SiteState;
@@ -14,6 +16,7 @@ use portolan_types::TroubleKind;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, eventually, scenario, whole_group};
+use crate::traffic::layout::LayoutCache;
 
 /// Three sites: `a` serves the line `default`, and `b` serves CT. Both are preferred to `c` as fallbacks.
 fn sites() -> Vec<Value> {
@@ -238,4 +241,27 @@ async fn the_loss_of_one_of_many_sites_is_forecast_from_an_excerpt_as_from_the_w
         assert_eq!(told(&whole.unwrap()), expected, "{code}");
         assert_eq!(told(&rig.forecast(code, Loss).await), expected, "{code}");
     }
+}
+
+#[tokio::test]
+async fn the_layout_is_kept_until_a_site_or_a_members_address_changes() {
+    let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
+    let cache = LayoutCache::default();
+    let layout = async |address: &str| {
+        let snapshot = rig.steering.store.current_snapshot().await.unwrap();
+        cache.of(&snapshot, [(1, address.to_owned())].into())
+    };
+    let member_at = |site: &str| [(site.to_owned(), [1].into())].into();
+    let first = layout("198.18.0.1:8420").await;
+    assert_eq!(first.members, member_at("a"));
+    rig.set_dead(&["a"]).await;
+    assert!(Arc::ptr_eq(&first, &layout("198.18.0.1:8420").await), "health is no part of it");
+    assert_eq!(layout("198.18.1.1:8420").await.members, member_at("b"));
+
+    let mut changed = sites().remove(2);
+    (changed["member"], changed["addresses"]) = (json!(1), json!({"ipv4": ["198.18.2.9"]}));
+    rig.steering.catalogue.sites.put("c", changed, None).await.unwrap();
+    let last = layout("198.18.1.1:8420").await;
+    assert_eq!(last.members, member_at("c"), "the site that names a member has it");
+    assert_eq!(["198.18.2.1", "198.18.2.9"].map(|it| last.book.site_of(it)), [None, Some("c")]);
 }
