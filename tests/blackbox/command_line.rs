@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use self::ran::{Ran, command, ran, with_input};
-use crate::stage::{RealStage, hold_migration, kvrocks, release_migration};
+use crate::stage::{RealStage, hold_migration, kvrocks, old_kvrocks, release_migration};
 
 /// What a command prints, and its exit code.
 pub(crate) async fn portolan(group: &Cluster, line: &str) -> (String, Option<i32>) {
@@ -147,7 +147,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
 #[tokio::test]
 async fn migrations_are_waited_for_listed_and_changed() {
     needs_kvrocks!();
-    let stage = RealStage::kvrocks(2, 1).await;
+    let stage = RealStage::small(&old_kvrocks(), 2, 1).await;
     let waited = stage.portolan("migrate ns/c 0-99,200 --to 1 --wait").await;
     assert!(!waited.stderr.contains('\u{1b}'), "{}", waited.stderr);
     for slots in ["0-99", "200"] {
@@ -188,7 +188,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
         let told = stage.change(action, second).await.done();
         assert_eq!(told, format!("migration {second} is {state}\n"));
     }
-    stage.change("cancel", &first).await.failed(4);
+    stage.change("resume", second).await.failed(4);
 
     // `--wait` reports a cancelled migration by its exit code.
     let mut waiting = stage.command("migrate ns/c 160 --to 1 --wait --json");

@@ -6,6 +6,7 @@ use portolan_tests::{
 use serde_json::{Value, json};
 
 use crate::dns::bind;
+use crate::shape::assert_covers_shape;
 
 pub(crate) const ZONE: &str = "example.com";
 pub(crate) const SECRET: &str = "cocoa-of-a-test";
@@ -89,6 +90,60 @@ async fn put_site(client: &Client, code: &str, site: Value) {
     assert_eq!(reply.status, 200, "{}", reply.body);
 }
 
+/// Binds the provider that a push names to a stand-in. The push then only replaces its secret.
+async fn bind_stub(client: &Client, server: &AliStub) {
+    let ali = json!({
+        "plugin": "alidns", "settings": {"endpoint": server.url()}, "hosts": [server.url()],
+        "credentials": {"access-key-id": KEY_ID, "access-key-secret": "an-older-secret"},
+    });
+    bind(client, "ali", &ali).await;
+}
+
+#[tokio::test]
+async fn the_whole_sequence_of_the_contract_runs_without_a_pause() {
+    let server = AliStub::start(KEY_ID, KEY, &[ZONE]).await;
+    let config = format!("[contract]\nsecret = {SECRET:?}\n");
+    let setup = Setup { config, plugins: Some(built_plugins()), ..Setup::default() };
+    let cluster = Cluster::start_with(setup).await;
+    let leader = cluster.client(cluster.leader().await);
+    let follower = cluster.client(cluster.follower().await);
+    bind_stub(&follower, &server).await;
+
+    for (path, kind) in [
+        ("/", "text/plain"),
+        ("/v1", "text/plain"),
+        ("/v1/badge", "image/svg+xml"),
+        ("/metrics", "text/plain"),
+        ("/v1/status", "text/html"),
+    ] {
+        for client in [&leader, &follower] {
+            let reply = client.get(path).await;
+            assert_eq!(reply.status, 200, "{path}: {}", reply.body);
+            assert!(reply.header("content-type").starts_with(kind), "{path}: {:?}", reply.headers);
+        }
+    }
+    let stranger = follower.post("/v1/getClusterInfo", &json!({"cocoaSecret": "another"})).await;
+    assert_eq!(answer(&stranger)["statusCode"], 401);
+    assert_eq!(info(&follower).await["statusCode"], 201);
+
+    let mut shanghai = node("SH", &["default", "CT"], "IPV4");
+    shanghai["nodeAddress"] = json!(format!("http://{}", follower.address()));
+    let mut pushed = push(&json!([shanghai]), KEY);
+    assert_eq!(update(&leader, &pushed).await["statusCode"], 405);
+    assert_eq!(update(&follower, &pushed).await["statusCode"], 200);
+    let example =
+        json!({"statusCode": 200, "statusString": "", "cocoaBasic": pushed["cocoaBasic"].take()});
+    for client in [&follower, &leader] {
+        let told = info(client).await;
+        assert_covers_shape(&told, &example);
+        assert_eq!(
+            (&told["statusCode"], &told["statusString"]),
+            (&json!(200), &json!("MafuMafu~"))
+        );
+        assert_eq!(node_of(&told, "SH").unwrap()["ISPs"], shanghai["ISPs"], "{told}");
+    }
+}
+
 #[tokio::test]
 async fn a_push_to_a_follower_is_replicated_shown_by_all_members_and_applied() {
     let server = AliStub::start(KEY_ID, KEY, &[ZONE]).await;
@@ -104,11 +159,7 @@ async fn a_push_to_a_follower_is_replicated_shown_by_all_members_and_applied() {
     let cluster = cluster().await;
     let follower = cluster.client(cluster.follower().await);
     assert_eq!(info(&follower).await["statusCode"], 201, "it knows no node yet");
-    let ali = json!({
-        "plugin": "alidns", "settings": {"endpoint": server.url()}, "hosts": [server.url()],
-        "credentials": {"access-key-id": KEY_ID, "access-key-secret": "an-older-secret"},
-    });
-    bind(&follower, "ali", &ali).await;
+    bind_stub(&follower, &server).await;
     put_site(&follower, "SH", json!({"addresses": {"ipv4": ["203.0.113.10"]}})).await;
 
     let nodes = json!([

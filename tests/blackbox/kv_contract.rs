@@ -1,7 +1,8 @@
 //! The KV contract's examples, from every member of a group of three.
 
-use portolan_tests::{Cluster, on_virtual_time};
+use portolan_tests::{Client, Cluster, Daemon, on_virtual_time};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::shape::{assert_covers_shape, assert_same_shape};
 
@@ -9,27 +10,59 @@ use crate::shape::{assert_covers_shape, assert_same_shape};
 async fn every_member_answers_data_requests_as_the_contract_shows() {
     let cluster = Cluster::start().await;
     for (index, member) in cluster.members.iter().enumerate() {
-        let client = member.client();
-        let key = format!("key-of-{index}");
+        answers_data_requests(&member.client(), &format!("key-of-{index}")).await;
+    }
+}
 
-        let put = client.post("/write", &json!({"Put": {"key": key, "value": "bar"}})).await;
-        assert_eq!((put.status, put.body.as_str()), (200, "\"OK\""));
-        assert_eq!(put.header("content-type"), "application/json");
+/// The contract's requests 1 to 4. The store is empty before and after them.
+async fn answers_data_requests(client: &Client, key: &str) {
+    let put = client.post("/write", &json!({"Put": {"key": key, "value": "bar"}})).await;
+    assert_eq!((put.status, put.body.as_str()), (200, "\"OK\""));
+    assert_eq!(put.header("content-type"), "application/json");
 
-        let read = client.post("/read", &json!(key)).await;
-        assert_eq!((read.status, read.json()), (200, json!({"OK": "bar"})));
+    let read = client.post("/read", &json!(key)).await;
+    assert_eq!((read.status, read.json()), (200, json!({"OK": "bar"})));
 
-        let all = client.get("/read-all").await;
-        assert_eq!((all.status, all.json()), (200, json!({"OK": [{"k": key, "v": "bar"}]})));
+    let all = client.get("/read-all").await;
+    assert_eq!((all.status, all.json()), (200, json!({"OK": [{"k": key, "v": "bar"}]})));
 
-        for _ in ["there", "already gone"] {
-            let delete = client.post("/write", &json!({"Del": {"key": key}})).await;
-            assert_eq!((delete.status, delete.body.as_str()), (200, "\"OK\""));
-        }
-        let gone = client.post("/read", &json!(key)).await;
-        assert_eq!((gone.status, gone.json()), (200, json!({"OK": ""})));
-        let empty = client.get("/read-all").await;
-        assert_eq!((empty.status, empty.json()), (200, json!({"OK": []})));
+    for _ in ["there", "already gone"] {
+        let delete = client.post("/write", &json!({"Del": {"key": key}})).await;
+        assert_eq!((delete.status, delete.body.as_str()), (200, "\"OK\""));
+    }
+    let gone = client.post("/read", &json!(key)).await;
+    assert_eq!((gone.status, gone.json()), (200, json!({"OK": ""})));
+    let empty = client.get("/read-all").await;
+    assert_eq!((empty.status, empty.json()), (200, json!({"OK": []})));
+}
+
+#[tokio::test]
+async fn the_whole_sequence_of_the_contract_runs_without_a_pause() {
+    let home = TempDir::new().unwrap();
+    let mut first = Daemon::new(home.path(), 1);
+    first.start_ready().await;
+    let mut others = [2, 3].map(|id| Daemon::new(home.path(), id).standby());
+    for standby in &mut others {
+        standby.start();
+        standby.listening().await;
+    }
+    let client = first.client();
+    answers_data_requests(&client, "foo").await;
+
+    for standby in &others {
+        let reply = client.post("/add-learner", &json!([standby.id(), standby.address()])).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+        assert_same_shape(&reply.json(), &example_of_change(standby.id()));
+    }
+    let reply = client.post("/change-membership", &json!([1, 2, 3])).await;
+    assert_eq!(reply.status, 200, "{}", reply.complaint());
+    assert_same_shape(&reply.json(), &example_of_change(3));
+    let metrics = client.send_json("GET", "/metrics", &Value::Null).await.json();
+    assert_covers_shape(&metrics, &example_of_metrics(true));
+    assert_eq!(metrics["Ok"]["membership_config"]["membership"]["configs"], json!([[1, 2, 3]]));
+
+    for member in &others {
+        answers_data_requests(&member.client(), "foo").await;
     }
 }
 
@@ -216,7 +249,7 @@ async fn any_member_takes_changes_of_the_membership() {
     for index in 0..3 {
         let reply = cluster.client(index).post("/add-learner", &json!([4, address])).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
-        assert_same_shape(&reply.json(), &example_of_change());
+        assert_same_shape(&reply.json(), &example_of_change(4));
         assert_eq!(reply.json()["Ok"]["membership"]["configs"], json!([[1, 2, 3]]));
         assert_eq!(reply.json()["Ok"]["membership"]["nodes"]["4"], json!({"addr": address}));
     }
@@ -226,7 +259,7 @@ async fn any_member_takes_changes_of_the_membership() {
         assert_eq!(reply.json()["Ok"]["membership"]["configs"], json!([voters]));
         assert_eq!(reply.json()["Ok"]["data"], json!({"value": null}));
         if voters.contains(&4) {
-            assert_same_shape(&reply.json(), &example_of_change());
+            assert_same_shape(&reply.json(), &example_of_change(4));
             cluster.members[3].ready().await;
             cluster.client(3).write("through the fourth", "yes").await.unwrap();
         }
@@ -234,21 +267,15 @@ async fn any_member_takes_changes_of_the_membership() {
     assert_eq!(cluster.client(0).read("through the fourth").await.unwrap(), "yes");
 }
 
-/// The contract's example, with this test's members.
-fn example_of_change() -> Value {
+/// The contract's example, with so many members.
+fn example_of_change(members: u64) -> Value {
+    let node = |id: u64| (id.to_string(), json!({"addr": format!("127.0.0.1:2100{id}")}));
+    let nodes = Value::Object((1..=members).map(node).collect());
     json!({
         "Ok": {
             "log_id": {"leader_id": {"term": 1, "node_id": 1}, "index": 5},
             "data": {"value": null},
-            "membership": {
-                "configs": [[1]],
-                "nodes": {
-                    "1": {"addr": "127.0.0.1:21001"},
-                    "2": {"addr": "127.0.0.1:21002"},
-                    "3": {"addr": "127.0.0.1:21003"},
-                    "4": {"addr": "127.0.0.1:21004"},
-                }
-            }
+            "membership": {"configs": [[1]], "nodes": nodes},
         }
     })
 }

@@ -80,6 +80,7 @@ mod redis_links;
 mod redis_transfer;
 mod replica_sets;
 mod replication_faults;
+mod resharding;
 mod search;
 mod secrets;
 mod shards_contract;

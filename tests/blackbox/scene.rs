@@ -88,6 +88,7 @@ impl Scene {
 
     /// Members and servers. The story creates or imports the cluster.
     pub(crate) async fn unmanaged(setup: Setup, nodes: Vec<RedisServer>) -> Self {
+        let setup = nodes.iter().map(RedisServer::flavour).fold(setup, Setup::managing);
         Self {
             stage: RealStage::around(ManagedCluster::empty(setup).await, nodes),
             acknowledged: BTreeMap::new(),
@@ -106,7 +107,11 @@ impl Scene {
     pub(crate) async fn write(&mut self, count: usize) {
         let first = self.acknowledged.len();
         let pairs = (first..first + count).map(|n| (format!("key:{n}"), format!("value {n}")));
-        let pairs: Vec<_> = pairs.collect();
+        self.write_pairs(pairs.collect()).await;
+    }
+
+    /// Writes these keys and values.
+    pub(crate) async fn write_pairs(&mut self, pairs: Vec<(String, String)>) {
         let mut client = self.cluster_client();
         client.pipeline_set(pairs.clone()).await.unwrap();
         self.acknowledged.extend(pairs);

@@ -1,32 +1,16 @@
-//! The sharded-clusters contract, on Kvrocks.
+//! The sharded-clusters contract: its whole sequence on each server, and its refusals on Kvrocks.
 
-use portolan_tests::{Client, Cluster, Daemon, RedisServer, Resp, files_containing, needs_kvrocks};
+mod sequence;
+
+use portolan_tests::{Client, Daemon, RedisServer, Resp, files_containing, needs_kvrocks};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::shape::assert_covers_shape;
 use crate::stage::{kvrocks, put};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const CLUSTERS: &str = "/api/v1/namespaces/test-ns/clusters";
 const CLUSTER: &str = "/api/v1/namespaces/test-ns/clusters/test-cluster";
-
-/// What the contract shows of a shard, and of the node in it.
-fn shard_example() -> Value {
-    json!({
-        "nodes": [{
-            "id": "YotDSqzTeHK6CnIX2gZu27IlcYRTW4dkkFQvV382",
-            "addr": "127.0.0.1:6666",
-            "role": "master",
-            "password": "",
-            "master_auth": "",
-            "created_at": 16_834_433_980_u64,
-        }],
-        "slot_ranges": ["0-16383"],
-        "import_slot": -1,
-        "migrating_slot": -1,
-    })
-}
 
 async fn ok(client: &Client, method: &str, path: &str, body: Value, status: u16) -> Value {
     let reply = client.send_json(method, path, &body).await;
@@ -62,111 +46,6 @@ async fn with_namespace(home: &TempDir) -> (Daemon, Client) {
     let client = member.client();
     ok(&client, "POST", NAMESPACES, json!({"namespace": "test-ns"}), 201).await;
     (member, client)
-}
-
-#[tokio::test]
-async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
-    needs_kvrocks!();
-    let group = Cluster::start().await;
-    let clients: Vec<Client> = (0..3).map(|index| group.client(index)).collect();
-    let [one, two, three] = &clients[..] else { panic!("three members") };
-    let nodes = RedisServer::start_many(6, &kvrocks()).await;
-    let addr = addrs(&nodes);
-
-    let namespace = json!({"namespace": "test-ns"});
-    let reply = ok(one, "POST", NAMESPACES, namespace.clone(), 201).await;
-    assert_eq!(reply["data"], "created");
-    let again = ok(two, "POST", NAMESPACES, namespace, 409).await;
-    let message = again["error"]["message"].as_str().unwrap();
-    assert!(message.starts_with("the entry already existed"), "{message}");
-    for client in &clients {
-        assert_eq!(get(client, NAMESPACES).await, json!({"namespaces": ["test-ns"]}));
-    }
-
-    let create = json!({"name": "test-cluster", "nodes": addr[..4], "replicas": 2, "password": ""});
-    let reply = ok(two, "POST", CLUSTERS, create, 201).await;
-    assert_eq!(reply["data"], "created");
-    assert_eq!(reply["pushed"]["reached"].as_array().unwrap().len(), 4);
-    assert_eq!(get(three, CLUSTERS).await, json!({"clusters": ["test-cluster"]}));
-
-    let cluster = get(three, CLUSTER).await;
-    let example =
-        json!({"cluster": {"name": "test-cluster", "version": 0, "shards": [shard_example()]}});
-    assert_covers_shape(&cluster, &example);
-    assert_eq!(cluster["cluster"]["shards"][0]["slot_ranges"], json!(["0-8191"]));
-    assert_eq!(cluster["cluster"]["shards"][1]["slot_ranges"], json!(["8192-16383"]));
-    for (node, stored) in nodes[..4].iter().zip(
-        cluster["cluster"]["shards"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .flat_map(|shard| shard["nodes"].as_array().unwrap()),
-    ) {
-        assert_eq!(node.topology_version().await, 1);
-        assert_eq!(stored["id"], node.id().await);
-    }
-    assert_eq!(nodes[1].follows().await, Some(nodes[0].addr()), "a replica follows its master");
-
-    let reply = ok(
-        one,
-        "POST",
-        &format!("{CLUSTER}/shards"),
-        json!({"nodes": [addr[4]], "password": ""}),
-        201,
-    )
-    .await;
-    assert_eq!(reply["data"], "created");
-    let shards = get(two, &format!("{CLUSTER}/shards")).await;
-    assert_eq!(shards["shards"].as_array().unwrap().len(), 3);
-    assert_covers_shape(&shards["shards"][0], &shard_example());
-    assert_eq!(shards["shards"][2]["slot_ranges"], Value::Null);
-    let shard = get(two, &format!("{CLUSTER}/shards/2")).await;
-    assert_eq!(shard["shard"], shards["shards"][2]);
-
-    let path = format!("{CLUSTER}/shards/2/nodes");
-    let node = json!({"addr": addr[5], "role": "slave", "password": ""});
-    ok(three, "POST", &path, node, 201).await;
-    let listed = get(one, &path).await;
-    assert_covers_shape(&listed["nodes"][1], &shard_example()["nodes"][0]);
-    assert_eq!(nodes[5].follows().await, Some(nodes[4].addr()));
-    for node in &nodes {
-        assert_eq!(node.topology_version().await, 3);
-    }
-
-    let id = listed["nodes"][1]["id"].as_str().unwrap().to_owned();
-    let reply = ok(two, "DELETE", &format!("{path}/{id}"), Value::Null, 200).await;
-    assert_eq!(reply["data"], "ok");
-    assert_eq!(nodes[5].topology_version().await, -1, "it forgot the cluster");
-    ok(two, "DELETE", &format!("{CLUSTER}/shards/2"), Value::Null, 200).await;
-    assert_eq!(nodes[4].topology_version().await, -1);
-    assert_eq!(nodes[0].topology_version().await, 5);
-
-    // The nodes of a deleted cluster can be used again; one that was only forgotten can be imported as it
-    // runs.
-    ok(one, "DELETE", CLUSTER, Value::Null, 200).await;
-    assert_eq!(one.get(CLUSTER).await.status, 404);
-    let import = json!({"nodes": [addr[3]], "password": ""});
-    ok(one, "POST", &format!("{CLUSTER}/import"), import, 201).await;
-    let imported = get(two, CLUSTER).await;
-    assert_eq!(imported["cluster"]["version"], 5);
-    let ids = |cluster: &Value| -> Vec<Value> {
-        let shards = cluster["cluster"]["shards"].as_array().unwrap().iter();
-        let nodes = shards.flat_map(|shard| shard["nodes"].as_array().unwrap().clone());
-        nodes.map(|node| node["id"].clone()).collect()
-    };
-    assert_eq!(ids(&imported), ids(&cluster));
-
-    let leader = get(two, "/api/v1/controller/leader").await;
-    let expected = group.members[group.leader().await].address();
-    assert_eq!(leader, json!(expected));
-
-    assert_eq!(
-        one.send_json("DELETE", "/api/v1/namespaces/test-ns", &Value::Null).await.status,
-        403
-    );
-    ok(one, "DELETE", CLUSTER, Value::Null, 200).await;
-    ok(one, "DELETE", "/api/v1/namespaces/test-ns", Value::Null, 200).await;
-    assert_eq!(get(three, NAMESPACES).await, json!({"namespaces": []}));
 }
 
 #[tokio::test]

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use portolan_tests::{
-    ClusterClient, Flavour, RedisServer, Resp, eventually, hash_slot, needs_kvrocks,
-};
+use portolan_tests::{ClusterClient, RedisServer, Resp, eventually, hash_slot, needs_kvrocks};
 use serde_json::{Value, json};
 
 use crate::stage::{
-    CLUSTER, RealStage, config_set, hold_migration, key_in, kvrocks, put, release_migration,
+    CLUSTER, RealStage, config_set, hold_migration, key_in, kvrocks, old_kvrocks, put,
+    release_migration, with_plugins,
 };
 
 /// Has a node note all commands from now on, for [`asked`].
@@ -67,7 +66,7 @@ async fn a_thousand_slots_move_under_load_and_no_value_is_wrong_or_lost() {
 #[tokio::test]
 async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resumed() {
     needs_kvrocks!();
-    let stage = RealStage::small(&kvrocks(), 2, 1).await;
+    let stage = RealStage::small(&old_kvrocks(), 2, 1).await;
     let client = stage.client();
     let act = async |id: u64, action: &str| {
         let path = format!("{CLUSTER}/migrations/{id}/{action}");
@@ -81,7 +80,6 @@ async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resume
     assert_eq!(shards[0]["migrating_slot"], 0);
     assert_eq!(shards[0]["target_shard_index"], 1);
     assert_eq!(shards[1]["import_slot"], 0);
-    assert_eq!(act(first, "cancel").await.status, 409, "Kvrocks cannot stop one");
 
     let rest = stage.migrate(json!({"target": 1, "slot": "5,7-9"})).await;
     let [second, third] = rest[..] else { panic!("{rest:?}") };
@@ -102,7 +100,8 @@ async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resume
 #[tokio::test]
 async fn a_new_leader_finishes_a_running_migration_without_restarting_it() {
     needs_kvrocks!();
-    let mut stage = RealStage::real(Flavour::Kvrocks, 2, 1).await;
+    let nodes = RedisServer::start_many(2, &old_kvrocks()).await;
+    let mut stage = RealStage::of(with_plugins(), nodes, 1).await;
     put(&stage.nodes[0], &key_in(5), "value").await;
     note_commands(&stage.nodes[0]).await;
     hold_migration(&stage.nodes[0], 5).await;
@@ -168,7 +167,7 @@ async fn slots_that_somebody_sent_away_without_telling_are_found_again() {
 #[tokio::test]
 async fn wrong_migrations_are_refused_with_a_sentence() {
     needs_kvrocks!();
-    let stage = RealStage::small(&kvrocks(), 2, 1).await;
+    let stage = RealStage::small(&old_kvrocks(), 2, 1).await;
     let client = stage.client();
     let path = format!("{CLUSTER}/migrate");
     let cases = [

@@ -6,43 +6,6 @@ use serde_json::{Value, json};
 
 use crate::stage::{CLUSTER, RealStage};
 
-impl RealStage {
-    async fn rebalance(&self, body: Value) -> Value {
-        let path = format!("{CLUSTER}/rebalance");
-        let reply = self.client().post(&path, &body).await;
-        assert_eq!(reply.status, 201, "{body}: {}", reply.complaint());
-        reply.json()["data"]["plan"].clone()
-    }
-
-    async fn plan(&self, id: &Value) -> Result<Value, String> {
-        let path = format!("{CLUSTER}/plans/{id}");
-        let reply = self.client().send("GET", &path, &[], "").await?;
-        Ok(reply.json()["data"]["plan"].clone())
-    }
-
-    async fn plan_is(&self, id: &Value, state: &str) -> Value {
-        eventually(&format!("plan {id} is {state}"), async || {
-            let plan = self.plan(id).await?;
-            if plan["state"] == state { Ok(plan) } else { Err(plan.to_string()) }
-        })
-        .await
-    }
-
-    async fn counts(&self) -> Vec<u64> {
-        let shards = self.shards().await;
-        let count = |shard: &Value| {
-            let ranges = shard["slot_ranges"].as_array().cloned().unwrap_or_default();
-            let counts = ranges.iter().map(|range| {
-                let text = range.as_str().unwrap();
-                let (first, last) = text.split_once('-').unwrap_or((text, text));
-                last.parse::<u64>().unwrap() - first.parse::<u64>().unwrap() + 1
-            });
-            counts.sum()
-        };
-        shards.iter().map(count).collect()
-    }
-}
-
 #[tokio::test]
 async fn a_shard_that_was_added_gets_its_share_and_one_that_is_drained_can_go() {
     let stage = RealStage::real(Flavour::Valkey9, 2, 1).await;

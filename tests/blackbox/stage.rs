@@ -8,6 +8,29 @@ use portolan_tests::{
     ClusterClient, Flavour, ManagedCluster, Network, RedisOptions, RedisServer, Resp, Setup,
     built_plugins, eventually, hash_slot,
 };
+use serde_json::Value;
+
+/// Makes a module with one test of a story for each of these servers. The story takes the server's flavour.
+macro_rules! on_servers {
+    ($story:ident: $($server:ident),+) => {
+        mod $story {
+            $(
+                #[tokio::test]
+                async fn $server() {
+                    let flavour = $crate::stage::on_servers!($server);
+                    if !flavour.is_missing() {
+                        super::$story(flavour).await;
+                    }
+                }
+            )+
+        }
+    };
+    (redis_7) => { portolan_tests::Flavour::Redis7 };
+    (redis_8) => { portolan_tests::Flavour::Redis8 };
+    (valkey) => { portolan_tests::Flavour::Valkey9 };
+    (kvrocks) => { portolan_tests::Flavour::Kvrocks };
+}
+pub(crate) use on_servers;
 
 /// A [`ManagedCluster`] with its servers.
 pub(crate) struct RealStage {
@@ -19,13 +42,7 @@ impl RealStage {
     /// One member with the plugins, and shards of this many Kvrocks servers each.
     pub(crate) async fn kvrocks(shards: usize, per_shard: usize) -> Self {
         let nodes = RedisServer::start_many(shards * per_shard, &kvrocks()).await;
-        let setup = Setup {
-            // Kvrocks reports how full the machine's disk is, which must not decide a plan.
-            config: "[shards]\nmax_fill_percent = 100\n".into(),
-            plugins: Some(built_plugins()),
-            ..alone()
-        };
-        Self::of(setup, nodes, per_shard).await
+        Self::of(Setup { members: Some(1), ..with_plugins() }, nodes, per_shard).await
     }
 
     /// One member, and one shard whose servers can be cut from one another.
@@ -83,6 +100,45 @@ impl RealStage {
         .await;
     }
 
+    /// Asks a policy for a plan.
+    pub(crate) async fn rebalance(&self, body: Value) -> Value {
+        let path = format!("{CLUSTER}/rebalance");
+        let reply = self.client().post(&path, &body).await;
+        assert_eq!(reply.status, 201, "{body}: {}", reply.complaint());
+        reply.json()["data"]["plan"].clone()
+    }
+
+    /// A plan.
+    pub(crate) async fn plan(&self, id: &Value) -> Result<Value, String> {
+        let path = format!("{CLUSTER}/plans/{id}");
+        let reply = self.client().send("GET", &path, &[], "").await?;
+        Ok(reply.json()["data"]["plan"].clone())
+    }
+
+    /// Waits until a plan is in this state.
+    pub(crate) async fn plan_is(&self, id: &Value, state: &str) -> Value {
+        eventually(&format!("plan {id} is {state}"), async || {
+            let plan = self.plan(id).await?;
+            if plan["state"] == state { Ok(plan) } else { Err(plan.to_string()) }
+        })
+        .await
+    }
+
+    /// The number of slots of each shard.
+    pub(crate) async fn counts(&self) -> Vec<u64> {
+        let shards = self.shards().await;
+        let count = |shard: &Value| {
+            let ranges = shard["slot_ranges"].as_array().cloned().unwrap_or_default();
+            let counts = ranges.iter().map(|range| {
+                let text = range.as_str().unwrap();
+                let (first, last) = text.split_once('-').unwrap_or((text, text));
+                last.parse::<u64>().unwrap() - first.parse::<u64>().unwrap() + 1
+            });
+            counts.sum()
+        };
+        shards.iter().map(count).collect()
+    }
+
     /// The server at an address.
     pub(crate) fn server(&mut self, addr: &str) -> &mut RedisServer {
         let mut nodes = self.nodes.iter_mut();
@@ -94,6 +150,12 @@ impl RealStage {
 /// Kvrocks with its default settings.
 pub(crate) fn kvrocks() -> RedisOptions {
     RedisOptions::new(Flavour::Kvrocks)
+}
+
+/// Kvrocks without `APPLYBATCH`, as in old releases. Slots move to it as commands, at the source's `migrate-speed`.
+/// Portolan cannot resynchronise it.
+pub(crate) fn old_kvrocks() -> RedisOptions {
+    kvrocks().with("rename-command", "APPLYBATCH \"\"")
 }
 
 /// A key of this slot.
@@ -119,7 +181,7 @@ pub(crate) async fn takes_write(node: &RedisServer, key: &str, value: &str) {
     .await;
 }
 
-/// Makes a migration of `slot` from a Kvrocks node last for minutes: the slot gets many keys, and the node
+/// Makes a migration of `slot` to an [`old_kvrocks`] last for minutes: the slot gets many keys, and the source
 /// sends one a second.
 pub(crate) async fn hold_migration(source: &RedisServer, slot: u16) {
     let tag = key_in(slot);
@@ -136,6 +198,16 @@ pub(crate) async fn release_migration(source: &RedisServer) {
     config_set(source, "migrate-speed", "4096").await;
 }
 
+/// Waits until a Kvrocks source reports this state of its migration.
+pub(crate) async fn is_sending(source: &RedisServer, state: &str) {
+    eventually(&format!("the migration is at {state}"), async || {
+        let info = source.call(&["CLUSTER", "INFO"]).await.text();
+        let is_there = info.contains(&format!("migrating_state: {state}"));
+        is_there.then_some(()).ok_or(info)
+    })
+    .await;
+}
+
 /// Changes a setting of a running node.
 pub(crate) async fn config_set(node: &RedisServer, name: &str, value: &str) {
     let reply = node.call(&["CONFIG", "SET", name, value]).await;
@@ -147,7 +219,8 @@ pub(crate) fn alone() -> Setup {
     Setup { members: Some(1), ..Setup::default() }
 }
 
-fn with_plugins() -> Setup {
+/// A group of three members with the plugins.
+pub(crate) fn with_plugins() -> Setup {
     Setup { plugins: Some(built_plugins()), ..Setup::default() }
 }
 

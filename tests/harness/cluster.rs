@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::daemon::Daemon;
 use crate::network::Network;
+use crate::redis::Flavour;
 use crate::virtual_time;
 use crate::wait::eventually;
 
@@ -34,6 +35,20 @@ pub struct Setup {
     pub below: Option<PathBuf>,
     /// The program that the members run; `None` for the daemon's [binary](crate::binary).
     pub program: Option<PathBuf>,
+}
+
+impl Setup {
+    /// Prepares the group to manage servers of this kind. Kvrocks reports how full the machine's disk is, which must
+    /// decide no migration.
+    #[must_use]
+    pub fn managing(mut self, flavour: Flavour) -> Self {
+        const SECTION: &str = "[shards]\n";
+        if flavour == Flavour::Kvrocks && !self.config.contains("max_fill_percent") {
+            let (before, after) = self.config.split_once(SECTION).unwrap_or((&self.config, ""));
+            self.config = format!("{before}\n{SECTION}max_fill_percent = 100\n{after}");
+        }
+        self
+    }
 }
 
 /// Members with the ids 1, 2, 3 …, all voters. Dropping it ends them and removes their files.

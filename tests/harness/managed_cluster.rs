@@ -26,20 +26,20 @@ impl ManagedCluster {
     /// Starts the members, and makes shards of `per_shard` consecutive servers, of which the first is the master.
     /// Servers outside cluster mode become a replica set. Returns when the servers know one another.
     pub async fn create(setup: Setup, nodes: &[RedisServer], per_shard: usize) -> Self {
-        let cluster = Self::empty(setup).await;
+        let cluster = Self::empty(setup.managing(nodes[0].flavour())).await;
         cluster.create_from(&Self::request(nodes, per_shard)).await;
         are_linked(nodes, per_shard).await;
         cluster
     }
 
-    /// The same of whatever answers at these addresses. Returns when all have the topology.
+    /// The same of the Kvrocks servers or proxies at these addresses. Returns when all have the topology.
     pub async fn create_at(
         setup: Setup,
         addrs: &[String],
         password: Option<&str>,
         per_shard: usize,
     ) -> Self {
-        let cluster = Self::empty(setup).await;
+        let cluster = Self::empty(setup.managing(Flavour::Kvrocks)).await;
         let password = password.unwrap_or_default();
         let request =
             json!({"name": "c", "nodes": addrs, "replicas": per_shard, "password": password});

@@ -2,21 +2,22 @@
 
 use std::time::Duration;
 
-use portolan_tests::{RedisOptions, RedisServer, eventually, hash_slot, needs_kvrocks};
+use portolan_tests::{RedisOptions, RedisServer, hash_slot, needs_kvrocks};
 use serde_json::json;
 
 use crate::scene::Scene;
-use crate::stage::{config_set, kvrocks};
+use crate::stage::{config_set, is_sending, key_in, kvrocks, old_kvrocks};
 
 /// Half of the slots of the first of two shards.
 pub(super) const SLOTS: &str = "0-4095";
 const LAST_SLOT: u16 = 4_095;
 
 const PERSISTS: &str = "persist-cluster-nodes-enabled";
+const BATCH_RATE: &str = "migrate-batch-rate-limit-mb";
 
 /// Kvrocks that sends ten keys a second, until [`finish_sending`].
 pub(super) fn slow_to_migrate() -> RedisOptions {
-    kvrocks()
+    old_kvrocks()
         .with("migrate-type", "redis-command")
         .with("migrate-pipeline-size", "1")
         .with("migrate-speed", "10")
@@ -25,21 +26,15 @@ pub(super) fn slow_to_migrate() -> RedisOptions {
 /// Lifts the limit on a source's speed.
 pub(super) async fn finish_sending(source: &RedisServer) {
     config_set(source, "migrate-speed", "0").await;
-}
-
-/// Waits until a source reports this state of its migration.
-pub(super) async fn is_sending(source: &RedisServer, state: &str) {
-    eventually(&format!("the migration is at {state}"), async || {
-        let info = source.call(&["CLUSTER", "INFO"]).await.text();
-        let is_there = info.contains(&format!("migrating_state: {state}"));
-        is_there.then_some(()).ok_or(info)
-    })
-    .await;
+    config_set(source, BATCH_RATE, "1024").await;
 }
 
 /// Two shards, of which the first is sending [`SLOTS`]; and the migration's id.
 async fn migrating(options: &RedisOptions, per_shard: usize) -> (Scene, u64) {
-    let mut scene = Scene::new(options, 2, per_shard).await;
+    start_sending(Scene::new(options, 2, per_shard).await).await
+}
+
+async fn start_sending(mut scene: Scene) -> (Scene, u64) {
     scene.write(2_000).await;
     let id = scene.migrate(json!({"slot": SLOTS, "target": 1})).await[0];
     is_sending(&scene.nodes[0], "start").await;
@@ -171,7 +166,12 @@ async fn follows_successor(scene: &Scene, old: usize, new: usize) {
 
 /// `shard` is the source or the target.
 async fn a_forced_failover_loses_no_write(shard: usize) {
-    let (scene, id) = migrating(&slow_to_migrate(), 2).await;
+    // The replaced master may need a resync, which takes `APPLYBATCH`. So 5 MB in the last slot slow the migration down.
+    let mut scene = Scene::new(&kvrocks().with(BATCH_RATE, "1"), 2, 2).await;
+    let tag = key_in(LAST_SLOT);
+    let ballast = (0..50).map(|n| (format!("{{{tag}}}{n}"), "x".repeat(100_000)));
+    scene.write_pairs(ballast.collect()).await;
+    let (scene, id) = start_sending(scene).await;
     let load = scene.load(Duration::from_millis(1)).await;
     finish_sending(&scene.nodes[1]).await;
     // The migration ends at about the time of the failover: before, or after.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use portolan_tests::{Flavour, RedisOptions, needs_kvrocks};
 use serde_json::json;
 
-use super::migration_source::{SLOTS, finish_sending, is_sending, slow_to_migrate};
+use super::migration_source::{SLOTS, finish_sending, slow_to_migrate};
 use crate::scene::{Scene, throughout};
-use crate::stage::{CLUSTER, kvrocks};
+use crate::stage::{CLUSTER, is_sending, kvrocks};
 
 const TARGET: usize = 2;
 const ITS_REPLICA: usize = 3;

@@ -145,7 +145,7 @@ impl ClusterClient {
 
     /// Writes. Tried again only while it certainly did not happen.
     pub async fn set(&mut self, key: &str, value: &str) -> Result<(), SetError> {
-        match self.write(key, &["SET", key, value]).await? {
+        match self.call(key, &["SET", key, value]).await? {
             reply if reply == Resp::ok() => Ok(()),
             reply => Err(SetError::Refused(reply.text())),
         }
@@ -153,7 +153,7 @@ impl ClusterClient {
 
     /// Deletes; whether the key was there.
     pub async fn delete(&mut self, key: &str) -> Result<bool, SetError> {
-        match self.write(key, &["DEL", key]).await? {
+        match self.call(key, &["DEL", key]).await? {
             Resp::Integer(deleted) => Ok(deleted > 0),
             reply => Err(SetError::Refused(reply.text())),
         }
@@ -164,7 +164,7 @@ impl ClusterClient {
         let start = Instant::now();
         loop {
             // A read that was not answered did no harm.
-            match self.write(key, &["GET", key]).await {
+            match self.call(key, &["GET", key]).await {
                 Ok(Resp::Nil) => return Ok(None),
                 Ok(Resp::Bulk(bytes)) => return Ok(Some(String::from_utf8_lossy(&bytes).into())),
                 Ok(reply) => return Err(format!("GET {key} says {reply:?}")),
@@ -213,25 +213,8 @@ impl ClusterClient {
         self.ranges.iter().map(|(first, last, _)| *first..=*last).collect()
     }
 
-    async fn set_batch(
-        &mut self,
-        master: &str,
-        batch: Vec<(String, String)>,
-    ) -> Result<(), SetError> {
-        let commands: Vec<[&str; 3]> =
-            batch.iter().map(|(key, value)| ["SET", key.as_str(), value.as_str()]).collect();
-        let commands: Vec<&[&str]> = commands.iter().map(<[&str; 3]>::as_slice).collect();
-        let replies = self.exchange(master, &commands).await.unwrap_or_default();
-        for (index, (key, value)) in batch.iter().enumerate() {
-            if replies.get(index) != Some(&Resp::ok()) {
-                self.set(key, value).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Sends `command` about `key` until it is answered, its outcome is open, or patience ends.
-    async fn write(&mut self, key: &str, command: &[&str]) -> Result<Resp, SetError> {
+    pub async fn call(&mut self, key: &str, command: &[&str]) -> Result<Resp, SetError> {
         let slot = hash_slot(key);
         let start = Instant::now();
         let (mut moved, mut ask) = (None, None);
@@ -279,6 +262,23 @@ impl ClusterClient {
                 self.refresh().await;
             }
         }
+    }
+
+    async fn set_batch(
+        &mut self,
+        master: &str,
+        batch: Vec<(String, String)>,
+    ) -> Result<(), SetError> {
+        let commands: Vec<[&str; 3]> =
+            batch.iter().map(|(key, value)| ["SET", key.as_str(), value.as_str()]).collect();
+        let commands: Vec<&[&str]> = commands.iter().map(<[&str; 3]>::as_slice).collect();
+        let replies = self.exchange(master, &commands).await.unwrap_or_default();
+        for (index, (key, value)) in batch.iter().enumerate() {
+            if replies.get(index) != Some(&Resp::ok()) {
+                self.set(key, value).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn attempt(&mut self, node: &str, asking: bool, command: &[&str]) -> Attempt {

@@ -51,6 +51,15 @@ impl Flavour {
         [Self::Redis7].into_iter().chain(newer).collect()
     }
 
+    /// Whether a test on this server has to return at once; see [`lacks_kvrocks`].
+    pub fn is_missing(self) -> bool {
+        match self {
+            Self::Redis7 | Self::Valkey9 => false,
+            Self::Redis8 => lacks_redis_8(),
+            Self::Kvrocks => lacks_kvrocks(),
+        }
+    }
+
     pub(super) fn program(self) -> PathBuf {
         static VALKEY_SERVER: OnceLock<PathBuf> = OnceLock::new();
         match self {

@@ -23,7 +23,6 @@ const REDIS_SETTINGS: &[(&str, &str)] = &[
 
 /// A node small enough that dozens run at once. What bears on its data is left at the defaults of Kvrocks.
 const KVROCKS_SETTINGS: &[(&str, &str)] = &[
-    ("log-dir", "stdout"),
     ("workers", "1"),
     ("maxclients", "300"),
     ("rocksdb.write_buffer_size", "8"),
@@ -64,6 +63,10 @@ pub struct RedisOptions {
     pub config_file: ConfigFile,
     /// The authority of its certificate, if its port speaks TLS.
     pub tls: Option<NodeAuthority>,
+    /// Whether the harness leaves every setting that it does not need at the server's default.
+    pub has_defaults: bool,
+    /// Whether Valkey is conda-forge's build even without TLS. See [`Self::valkey_9_1_0`].
+    pub is_from_conda: bool,
     /// More settings, which override those of the harness.
     pub settings: Vec<(&'static str, String)>,
 }
@@ -84,8 +87,21 @@ impl RedisOptions {
                 Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => ConfigFile::Absent,
             },
             tls: None,
+            has_defaults: false,
+            is_from_conda: false,
             settings: vec![],
         }
+    }
+
+    /// A server in cluster mode as it is shipped. Redis then waits 5 s before it sends a replica its first copy.
+    pub fn with_defaults(flavour: Flavour) -> Self {
+        Self { has_defaults: true, ..Self::new(flavour) }
+    }
+
+    /// Valkey 9.1.0, which leaves large pipelines hanging after a pause of its writes. The usual 9.1.2 does not. A test
+    /// asks [`lacks_valkey_with_tls`](super::lacks_valkey_with_tls) first.
+    pub fn valkey_9_1_0() -> Self {
+        Self { is_from_conda: true, ..Self::new(Flavour::Valkey9) }
     }
 
     /// A server outside cluster mode and without a configuration file: each time, it starts as a master.
@@ -146,6 +162,7 @@ impl RedisOptions {
                 authority.certify(self.host, home);
                 self.flavour.program_with_tls()
             }
+            None if self.is_from_conda => self.flavour.program_with_tls(),
             None => self.flavour.program(),
         });
         if self.config_file == ConfigFile::Absent {
@@ -200,7 +217,12 @@ impl RedisOptions {
             set("requirepass", password);
             set("masterauth", password);
         }
-        let fixed = if self.flavour == Flavour::Kvrocks {
+        if self.flavour == Flavour::Kvrocks {
+            set("log-dir", "stdout");
+        }
+        let fixed = if self.has_defaults {
+            &[]
+        } else if self.flavour == Flavour::Kvrocks {
             KVROCKS_SETTINGS
         } else {
             // The others know a node by the address that it comes from.

@@ -1,0 +1,13 @@
+//! Moving slots costs no key, and can be stopped. Each story is judged by what clients get.
+
+mod atomic;
+mod big_keys;
+mod cluster;
+mod control;
+mod expiry;
+mod fit;
+mod handover;
+mod reused_servers;
+mod second_copy;
+mod value_types;
+mod waiting_clients;

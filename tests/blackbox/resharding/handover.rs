@@ -1,0 +1,75 @@
+//! A Kvrocks source that has sent a slot serves it again if it gets a topology that still names it as the owner.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use portolan_tests::Treatment::{Hold, Pass};
+use portolan_tests::{
+    ClusterClient, ManagedCluster, NodeProxy, RedisServer, eventually, needs_kvrocks,
+};
+use serde_json::json;
+
+use super::cluster::ballast;
+use crate::scene::{brisk, throughout};
+use crate::stage::{RealStage, config_set, is_sending, key_in, kvrocks, put, takes_write};
+
+/// Holds the topologies for the owner of slot 0. The first flag lets those pass that leave it the slot, and the second
+/// one the handover.
+fn hold_topologies(source: &NodeProxy) -> [Arc<AtomicBool>; 2] {
+    let flags = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+    let [outdated, handover] = flags.clone();
+    source.treat(move |words| {
+        if !words.get(1).is_some_and(|it| it.eq_ignore_ascii_case("SETNODES")) {
+            return Pass;
+        }
+        let passes = if words[2].contains("master - 0-") { &outdated } else { &handover };
+        if passes.load(SeqCst) { Pass } else { Hold }
+    });
+    flags
+}
+
+/// The topology of the failover is slow on its way to the source, and arrives just after the last key has left.
+#[tokio::test]
+async fn a_failover_in_another_shard_causes_no_stale_read_before_the_handover() {
+    needs_kvrocks!();
+    let nodes = RedisServer::start_many(6, &kvrocks()).await;
+    let proxy = NodeProxy::start(nodes[0].addr()).await;
+    let mut addrs = Vec::from_iter(nodes.iter().map(RedisServer::addr));
+    addrs[0] = proxy.addr();
+    let cluster = ManagedCluster::create_at(brisk(), &addrs, None, 2).await;
+    let mut stage = RealStage::around(cluster, nodes);
+    let (key, mut client) = (key_in(0), ClusterClient::new(&addrs, None));
+    put(&stage.nodes[0], &key, "old").await;
+    client.pipeline_set(ballast(0..=0, 4_000)).await.unwrap();
+    stage.all_up().await;
+    stage.probed().await;
+
+    config_set(&stage.nodes[0], "migrate-batch-rate-limit-mb", "1").await;
+    let id = stage.migrate(json!({"target": 1, "slot": 0})).await[0];
+    is_sending(&stage.nodes[0], "start").await;
+    let [outdated, handover] = hold_topologies(&proxy);
+    stage.nodes[4].kill();
+    let (source, target) = (&stage.nodes[0], &stage.nodes[2]);
+    stage.master_becomes(2, &stage.nodes[5]).await;
+    config_set(source, "migrate-batch-rate-limit-mb", "64").await;
+    is_sending(source, "success").await;
+    takes_write(target, &key, "new").await;
+
+    outdated.store(true, SeqCst);
+    throughout(Duration::from_secs(1), async || {
+        let read = source.value(&key).await;
+        assert!(read.is_err(), "the source answers {read:?}: {:?}", stage.events().await);
+    })
+    .await;
+    handover.store(true, SeqCst);
+    stage.job_is(id, "done").await;
+    assert_eq!(client.get(&key).await, Ok(Some("new".into())));
+    eventually("the source has deleted its copy, and knows the failover", async || {
+        let (left, version) = (source.keys().await.len(), source.topology_version().await);
+        let is_current = version == target.topology_version().await;
+        (left == 0 && is_current).then_some(()).ok_or(format!("{left} keys, version {version}"))
+    })
+    .await;
+}
