@@ -58,7 +58,9 @@ async fn slots_that_moved_before_a_migration_failed_stay_at_the_target() {
         }
     })
     .await;
-    target.call(&["CONFIG", "SET", "maxmemory", "1"]).await;
+    // A full cache passes the check of its fill, although no eviction makes room in this one.
+    target.call(&["CONFIG", "SET", "maxmemory", "1", "maxmemory-policy", "allkeys-lru"]).await;
+    stage.set(json!({"accept_evictions": true})).await;
     let range = format!("{}-{}", slot - 10, slot + 10);
     let id = stage.migrate(json!({"target": 1, "slot": range})).await[0];
     let job = eventually("an attempt has failed", async || {

@@ -237,10 +237,11 @@ async fn slots_move_under_load(flavour: Flavour) {
             assert_eq!(state, "cancelled", "{job}");
             assert!((1..4_461).contains(&moved), "{job}");
         }
-        // Atomic migration moves all slots or none, and may finish before the request to cancel it.
+        // Atomic migration moves all slots of a step or none, and may finish before the request to cancel it.
         _ if state == "done" => assert_eq!(moved, 4_461, "{job}"),
-        _ => assert_eq!(moved, 0, "{job}"),
+        _ => assert!(moved < 4_461, "{job}"),
     }
+    assert_eq!(stage.counts().await[0], 4_461 - moved, "{job}");
     stage.nodes_agree().await;
     load.goes_on_for(500).await;
     let report = load.stop().await;

@@ -19,6 +19,11 @@ async fn count(node: &RedisServer) -> i64 {
 
 /// Three shards of two nodes. Returns when some counters are at the second, with the id of the migration.
 async fn half_moved(nodes: Vec<RedisServer>) -> (Scene, u64) {
+    // Without the right to migrate atomically, Redis 8 moves key by key too.
+    for node in nodes.iter().filter(|node| node.flavour() == Flavour::Redis8) {
+        let reply = node.call(&["ACL", "SETUSER", "default", "-cluster|migration"]).await;
+        assert_eq!(reply, Resp::ok());
+    }
     let scene = Scene::of(brisk(), nodes, 2).await;
     let fill = "for n = ARGV[1], ARGV[1] + 999 do redis.call('SET', '{b}' .. n, ARGV[2]) end";
     for first in (0..COUNTERS).step_by(1_000) {

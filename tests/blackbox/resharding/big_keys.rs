@@ -60,7 +60,7 @@ async fn a_plan_names_the_slot_that_will_stall_its_shard_and_moves_it() {
     let scene = with_hash(Flavour::Redis7, NOTICEABLE_MIB).await;
     let plan = scene.plan_to_drain(json!({})).await;
     assert!(warns_of_the_stall(&plan) && refusals(&plan).is_empty(), "{plan}");
-    scene.act_on_plan(&plan["id"], "apply", Value::Null).await;
+    scene.act_on_plan(&plan["id"], "apply", json!({})).await;
     scene.plan_ends(&plan["id"], "done").await;
     has_its_hash(&scene, NOTICEABLE_MIB).await;
 }
@@ -83,7 +83,7 @@ async fn a_plan_moves_a_key_that_would_outlast_the_node_timeout_only_with_consen
 
     let plan = scene.plan_to_drain(json!({"accept": ["stall"]})).await;
     assert!(warns_of_the_stall(&plan) && refusals(&plan).is_empty(), "{plan}");
-    scene.act_on_plan(&plan["id"], "apply", Value::Null).await;
+    scene.act_on_plan(&plan["id"], "apply", json!({})).await;
     scene.plan_ends(&plan["id"], "done").await;
     has_its_hash(&scene, DANGEROUS_MIB).await;
 }

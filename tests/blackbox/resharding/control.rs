@@ -38,7 +38,7 @@ async fn is_under_way(scene: &Scene, id: &Value) -> Value {
 /// Applies a plan of two migrations at this rate, and returns it after its first step.
 async fn started(scene: &Scene, max_bytes_per_s: u64) -> Value {
     let plan = scene.plan_to_drain(json!({"max_bytes_per_s": max_bytes_per_s})).await;
-    let reply = scene.act_on_plan(&plan["id"], "apply", Value::Null).await;
+    let reply = scene.act_on_plan(&plan["id"], "apply", json!({})).await;
     assert_eq!(reply.json()["migrations"].as_array().unwrap().len(), 2, "{plan}");
     is_under_way(scene, &plan["id"]).await
 }
@@ -81,7 +81,7 @@ async fn a_plan_is_cancelled(flavour: Flavour) {
     let id = started(&scene, MIB).await["id"].take();
     scene.act_on_plan(&id, "cancel", Value::Null).await;
     stops_as(&scene, &id, "cancelled").await;
-    scene.answers(409, "POST", &format!("/plans/{id}/resume"), Value::Null).await;
+    scene.answers(409, "POST", &format!("/plans/{id}/resume"), json!({})).await;
     scene.is_calm().await;
 }
 
@@ -133,6 +133,14 @@ async fn the_command_line_starts_pauses_resumes_and_cancels_a_plan() {
     }
 }
 
+/// Restarts the member with its clock so many seconds ahead. A group that runs ignores steps of the clock.
+async fn restart_at(scene: &mut Scene, clock: &WallClock, seconds: i64) {
+    let member = &mut scene.group.members[0];
+    member.stop().await;
+    clock.set(seconds);
+    member.start_ready().await;
+}
+
 #[tokio::test]
 async fn the_plan_of_a_schedule_pauses_when_its_hours_end() {
     const HOUR: i64 = 3_600;
@@ -140,15 +148,13 @@ async fn the_plan_of_a_schedule_pauses_when_its_hours_end() {
     // The member's clock shows the middle of the present hour.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed();
     let (hour, offset, clock) = (now / HOUR % 24, HOUR / 2 - now % HOUR, WallClock::default());
-    let mut member = clock.install(scene.group.members.remove(0));
-    member.stop().await;
-    clock.set(offset + 24 * HOUR);
-    member.start_ready().await;
+    let member = clock.install(scene.group.members.remove(0));
     scene.group.members.push(member);
+    restart_at(&mut scene, &clock, offset + 24 * HOUR).await;
 
-    let schedule = json!({"hours": {"from": hour, "to": hour + 1}, "max_bytes_per_s": MIB / 2});
+    let schedule = json!({"hours": {"from": hour, "to": hour + 1}, "max_bytes_per_s": CRAWL});
     let id = scene.scheduled_plan(schedule).await["id"].take();
     is_under_way(&scene, &id).await;
-    clock.set(offset + 25 * HOUR);
+    restart_at(&mut scene, &clock, offset + 25 * HOUR).await;
     stops_as(&scene, &id, "paused").await;
 }

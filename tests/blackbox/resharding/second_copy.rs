@@ -109,6 +109,11 @@ async fn the_death_of_a_target_costs_one_step_at_most_and_is_counted(flavour: Fl
     let id = cut_within_a_step(&scene).await;
     is_held_back(&scene, id).await;
     scene.nodes[TARGET].kill();
+    // Portolan waits for a master that alone has moved keys, so its operator has to give it up.
+    scene.refusal("migrated slots").await;
+    let replica = scene.nodes[ITS_REPLICA].id().await;
+    let forced = json!({"force": true, "preferred_node_id": replica});
+    scene.answers(200, "POST", "/shards/1/failover", forced).await;
     scene.is_master(1, ITS_REPLICA).await;
 
     let missing = scene.missing().await;
