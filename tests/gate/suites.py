@@ -16,7 +16,7 @@ WHEN_IDLE = "chrt --idle 0"
 OWN_NETWORK = """unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' -"""
 CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
 # The test programs of the crate in `tests`.
-PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile", "twins")
+PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile", "resharding", "twins")
 INSTALLERS = ("tests/npm.sh", "tests/python.sh")
 
 TARGETS = Stage("targets", "tests/setup.sh build", "install", files=("rust-toolchain.toml", "tests/setup.sh"))
@@ -148,12 +148,13 @@ OTHERS = [
     ),
     stories(
         "clusters",
-        minutes=13,
+        minutes=14,
         modules="""cluster_tls engine_suite incidents maintenance placement redis_by_hand redis_clusters redis_engine
                    redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks
                    shards_kvrocks shards_operations shards_proxied""",
-        subject="host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults",
-        also="binary(=cluster_faults)",
+        subject="""host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults
+                   tests/resharding""",
+        also="binary(=cluster_faults) | binary(=resharding)",
     ),
     stories(
         "dns",
