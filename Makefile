@@ -11,8 +11,8 @@ FOR_WASM  := CARGO_BUILD_BUILD_DIR=$(CURDIR)/target RUSTC_WORKSPACE_WRAPPER= car
 # It is the first build of the gate, which must not mend a Cargo.lock that was not committed.
 AS_PLUGIN := --target $(WASM) --profile plugin $(if $(LINTED),--locked)
 GATE      := python3 -B tests/gate
-# The commit that `make upgrade-test` upgrades from: 0.3.0.
-LAST_RELEASE := 6783c610
+# The commit that `make upgrade-test` upgrades from: 0.4.0.
+LAST_RELEASE := 649e5de5
 # Those that are targets of their own. `make suite NAME=dns` runs any.
 SUITES    := format licences linters console api clients gateways monitoring sentinel wit examples
 # Property tests and faults are the same in each run. `PROPTEST_RNG_SEED=7 make test` tries others.

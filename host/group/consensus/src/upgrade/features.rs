@@ -146,6 +146,9 @@ pub enum Feature {
     Effects,
     /// Allows attaching the WebAssembly components of plugins to backups.
     Attachments,
+    /// Allows storing the steps of a slot migration, its measured size, its rate limit and its plan. Also allows the
+    /// risks of a migration that an operator has accepted.
+    MigrationSteps,
 }
 
 impl Feature {
@@ -183,6 +186,7 @@ impl Feature {
             | Self::Watching
             | Self::Effects
             | Self::Attachments => 4,
+            Self::MigrationSteps => 5,
         }
     }
 }
