@@ -41,13 +41,14 @@ impl Forecaster {
     /// All sites, with their lines, members, nodes and resources. They include the sites of DNS steering and those that
     /// only nodes or instances name.
     pub(crate) async fn sites(&self) -> Result<Vec<SiteView>, SitesError> {
+        let layout = self.traffic.layout().await?;
         let mut sites =
             Vec::from_iter(self.traffic.sites().await?.into_iter().map(|it| SiteView {
+                members: layout.members.get(&it.name).cloned().unwrap_or_default(),
                 name: it.name,
                 is_healthy: it.is_healthy,
                 is_up_itself: it.is_up_itself,
                 lines: it.lines,
-                members: it.members,
                 ..SiteView::default()
             }));
         for (name, nodes) in self.data.nodes().await? {

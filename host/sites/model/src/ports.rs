@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_consensus::Member;
-use portolan_types::{MemberId, Message};
+use portolan_types::Message;
 use tokio_util::sync::CancellationToken;
 
 use crate::addresses::{AddressBook, Layout};
@@ -40,8 +40,6 @@ pub struct TrafficSite {
     pub is_up_itself: bool,
     /// Whether the site's checks report it as down, and no operator has drained it or forced its state.
     pub is_lost: bool,
-    /// The members at the site.
-    pub members: BTreeSet<MemberId>,
     /// The ISP lines that the site currently serves.
     pub lines: Vec<ServedLine>,
 }

@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode};
 use portolan_lines::Service;
 use portolan_site_model::{
-    DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast, Risk,
-    RiskKind, Scenario, SiteChange, TrafficForecast,
+    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast,
+    Risk, RiskKind, Scenario, SiteChange, TrafficForecast,
 };
 use portolan_steering::{PlacedNode, Steering, SteeringError};
 use portolan_types::{Message, ToMessage as _, message, now_ms};
@@ -68,6 +68,7 @@ impl TrafficForecaster {
         scenario: &Scenario,
         quorum: &QuorumForecast,
         data: &DataForecast,
+        book: &AddressBook,
         effort: Effort,
     ) -> Result<TrafficForecast, SteeringError> {
         let steering = &*self.steering;
@@ -122,7 +123,7 @@ impl TrafficForecaster {
         let lines = providers.line_moves(&outcome, left, &self.settled_zones).await?;
         let mut evidence =
             Evidence { needs: spares::needs(steering, &snapshot, &lines), ..Evidence::default() };
-        let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
+        let mut risks = providers.risks(&outcome, scenario, book, &mut evidence).await?;
         risks.append(&mut outcome.risks);
         if change == SiteChange::Loss {
             evidence.decided.extend(providers.name_servers(&quorum.lost, effort).await?);
@@ -150,7 +151,7 @@ impl TrafficForecaster {
         {
             let fixed = self.fixed_names.current(steering.member(), &values).await?;
             Box::pin(records::add(steering, site, &values, &fixed, effort, &mut evidence)).await?;
-            evidence.decided.extend(aliases::spares_at(&snapshot, site, &lines));
+            evidence.decided.extend(aliases::spares_at(&snapshot, book, site, &lines));
         }
         if !lines.is_empty() {
             evidence.unknowable.extend([

@@ -51,7 +51,7 @@ fn derive(snapshot: &SteeringSnapshot, addresses: &Members) -> Layout {
 
 /// Maps addresses to their sites. Sites with a host name are left out: their addresses are those of a CDN or a load
 /// balancer, where no member or node runs.
-pub(super) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
+fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
     let sites = snapshot.sites.values().map(|it| &it.document);
     let all = snapshot.addresses_at(sites.filter(|it| it.host.is_none()));
     all.into_iter()

@@ -54,8 +54,7 @@ impl Traffic for SiteTraffic {
 
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await.map_err(sites_error)?;
-        let layout = self.layout.of(&snapshot, self.steering.member().addresses());
-        Ok(sites::all(&snapshot, &layout.members))
+        Ok(sites::all(&snapshot))
     }
 
     async fn layout(&self) -> Result<Arc<Layout>, SitesError> {
@@ -114,7 +113,8 @@ impl Traffic for SiteTraffic {
         data: &DataForecast,
         effort: Effort,
     ) -> Result<TrafficForecast, SitesError> {
-        let forecast = self.forecaster.forecast(scenario, quorum, data, effort);
+        let layout = self.layout().await?;
+        let forecast = self.forecaster.forecast(scenario, quorum, data, &layout.book, effort);
         forecast.await.map_err(sites_error)
     }
 

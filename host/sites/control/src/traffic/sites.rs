@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_dns::{LineCode, SiteCode};
 use portolan_lines::Intent;
-use portolan_site_model::{ServedLine, SiteMembers, TrafficSite};
+use portolan_site_model::{ServedLine, TrafficSite};
 use portolan_steering_store::{FormerAnswers, SnapshotHealth, SteeringSnapshot};
 use portolan_types::now_ms;
 
@@ -40,8 +40,8 @@ impl PlaceValues {
     }
 }
 
-/// All sites, with their health, lines and members.
-pub(crate) fn all(snapshot: &SteeringSnapshot, members: &SiteMembers) -> Vec<TrafficSite> {
+/// All sites, with their health and lines.
+pub(crate) fn all(snapshot: &SteeringSnapshot) -> Vec<TrafficSite> {
     let mut served: BTreeMap<&SiteCode, BTreeMap<&LineCode, usize>> = BTreeMap::new();
     for (line, families) in snapshot.owners.values().flat_map(|it| it.document.lines.iter()) {
         let mut codes = Vec::from_iter(families.values().flat_map(|owner| &owner.sites));
@@ -66,7 +66,6 @@ pub(crate) fn all(snapshot: &SteeringSnapshot, members: &SiteMembers) -> Vec<Tra
             is_up_itself: site.intent == Intent::Auto && health.site(site).is_alive(),
             is_lost: site.intent == Intent::Auto
                 && health.site(site) == portolan_lines::Health::Down,
-            members: members.get(site.code.as_str()).cloned().unwrap_or_default(),
             lines: lines
                 .map(|(line, services)| ServedLine { line: line.to_string(), services })
                 .collect(),

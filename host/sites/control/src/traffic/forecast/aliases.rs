@@ -10,7 +10,7 @@ use portolan_consensus::documents::decode;
 use portolan_consensus::{Member, Space};
 use portolan_dns::{DomainName, Family, ZoneName};
 use portolan_lines::Site;
-use portolan_site_model::{Dependency, Effort, LineMove};
+use portolan_site_model::{AddressBook, Dependency, Effort, LineMove};
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::{DesiredSets, NameDocument as _, ServicesAt, SteeringSnapshot, keys};
 use portolan_types::{Joined as _, Message, message};
@@ -18,7 +18,6 @@ use tokio::time::timeout;
 
 use super::fixed_names::FixedNames;
 use super::records::Names;
-use crate::traffic::layout::address_book;
 use crate::traffic::sites::PlaceValues;
 
 const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
@@ -164,6 +163,7 @@ async fn resolve(steering: &Steering, name: &str, stored: &NameSet) -> Option<Ve
 /// the failing `site`.
 pub(super) fn spares_at(
     snapshot: &SteeringSnapshot,
+    book: &AddressBook,
     site: &Site,
     moves: &[LineMove],
 ) -> Vec<Dependency> {
@@ -172,7 +172,6 @@ pub(super) fn spares_at(
         spares.into_iter().filter_map(|it| snapshot.site(it)).filter(|it| it.host.is_some()),
     );
     let doubts = named.into_iter().filter_map(|((code, _), addresses)| {
-        let book = address_book(snapshot);
         addresses.iter().find_map(|it| {
             book.contradiction(&Message::verbatim(&code), &it.to_string(), site.code.as_str())
         })

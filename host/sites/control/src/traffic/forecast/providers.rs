@@ -8,8 +8,8 @@ use std::time::Duration;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, Caps, DnsProvider as _, DomainName, ServiceName, ZoneName};
 use portolan_site_model::{
-    Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof, Risk, RiskKind, Scenario,
-    SiteChange, Trial, address_in,
+    AddressBook, Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof, Risk,
+    RiskKind, Scenario, SiteChange, Trial, address_in,
 };
 use portolan_steering::connections::ProviderCalls;
 use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, holds_addresses};
@@ -21,7 +21,6 @@ use portolan_types::{MemberId, Message, ToMessage as _, message};
 use super::outcome::{MoveKind, Outcome};
 use super::settled_zones::SettledZones;
 use crate::listeners;
-use crate::traffic::layout::address_book;
 use crate::traffic::sites::PlaceValues;
 
 const DNS_PORT: u16 = 53;
@@ -210,6 +209,7 @@ impl<'a> Providers<'a> {
         &self,
         outcome: &Outcome,
         scenario: &Scenario,
+        book: &AddressBook,
         evidence: &mut Evidence,
     ) -> Result<Vec<Risk>, SteeringError> {
         let mut changes = BTreeMap::new();
@@ -235,7 +235,7 @@ impl<'a> Providers<'a> {
         for (name, changes) in &of_bindings {
             let found = self.risks_at(name, changes).await?;
             if found.iter().all(|it| it.kind != RiskKind::Provider) {
-                self.add_evidence(name, &changes[0], scenario, evidence).await?;
+                self.add_evidence(name, &changes[0], scenario, book, evidence).await?;
             }
             risks.extend(found);
         }
@@ -300,6 +300,7 @@ impl<'a> Providers<'a> {
         name: &BindingName,
         changes: &CopyChanges<'_>,
         scenario: &Scenario,
+        book: &AddressBook,
         evidence: &mut Evidence,
     ) -> Result<(), SteeringError> {
         if matches!(&self.connected[name], Ok((provider, _)) if !provider.is_remote()) {
@@ -307,7 +308,7 @@ impl<'a> Providers<'a> {
         }
         let (copy, site) = (&changes.active.copy, &scenario.site);
         let stored = self.steering.connections.binding_at(copy, Stale).await?.stored;
-        let (binding, book) = (&stored.document, address_book(self.snapshot));
+        let binding = &stored.document;
         let hosts = binding.hosts.iter().map(ToString::to_string);
         let mut hosts = hosts.chain(binding.access.proxy.iter().map(|it| it.url.to_string()));
         if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation)
