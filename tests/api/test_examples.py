@@ -137,7 +137,14 @@ def clusters(api):
     api.send("change_migration", id=long)
     api.soon("change_migration", id=long, action="cancel")
     eventually("the migrations", is_at_rest)
-    api.all("rebalance list_plans get_plan explain_plan apply_plan")
+    # With keys and a low rate, the plan is still running when it is cancelled.
+    writes = "".join(f"setrange key{number} 2000 x\n" for number in range(200))
+    subprocess.run(["redis-cli", "-c", "-p", "7001"], input=writes, text=True, stdout=subprocess.DEVNULL, check=True)
+    api.all("rebalance list_plans get_plan explain_plan")
+    for name in ("apply_plan", "resume_slot_plan"):
+        assert api.send(name, body={"max_bytes_per_s": 1024})["data"]["plan"]["state"] == "applying"
+        api.send("pause_slot_plan")
+    api.send("cancel_slot_plan")
     eventually("the plan", is_at_rest)
     api.all("delete_cluster")
     api.soon("import_cluster")

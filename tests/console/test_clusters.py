@@ -43,6 +43,7 @@ def test_a_plan_is_explained_applied_and_paused(world, visit):
     world.call("PUT", f"{CART}/settings", {"accepted_differences": ["users"]})
     assert target.ask("acl", "setuser", "default", "-cluster|setslot") == "OK"
     confirm(page, "Apply")
+    expect(page.locator("#done")).to_contain_text("Started")
     jobs = card(page, "Migrations").locator("tbody tr")
     press(jobs.last, "Pause")
     expect(jobs.last).to_contain_text("paused")
@@ -50,6 +51,12 @@ def test_a_plan_is_explained_applied_and_paused(world, visit):
     target.ask("acl", "setuser", "default", "+@all")
     expect(jobs.first.locator("progress")).not_to_have_attribute("value", "0")
     expect(jobs.first).to_contain_text("done")
+    plan = card(page, "Rebalancing")
+    expect(plan).to_contain_text("paused")
+    expect(plan.get_by_role("button", name="Resume the plan")).to_be_visible()
+    confirm(plan, "Cancel the plan")
+    expect(plan).to_contain_text("cancelled")
+    expect(plan).not_to_contain_text("→")
     world.call("PUT", f"{CART}/settings", {})
 
 

@@ -150,8 +150,8 @@ OTHERS = [
         "clusters",
         minutes=14,
         modules="""cluster_tls engine_suite incidents maintenance placement redis_by_hand redis_clusters redis_engine
-                   redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks
-                   shards_kvrocks shards_operations shards_proxied""",
+                   redis_harness redis_identity redis_import redis_links redis_transfer replica_sets resharding
+                   shards_forks shards_kvrocks shards_operations shards_proxied""",
         subject="""host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults
                    tests/resharding""",
         also="binary(=cluster_faults) | binary(=resharding)",

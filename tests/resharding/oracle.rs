@@ -121,10 +121,15 @@ pub(crate) fn judge(scenario: &Scenario, found: &Findings) -> Vec<Harm> {
     checks.iter().filter_map(|check| check(scenario, found)).collect()
 }
 
-/// The sum of all events that say "has lost at least N keys".
+/// The most keys that the events allow for: "has lost at least N keys", or the keys that an unconfirmed step had. Keys that
+/// clients create meanwhile hide as many lost ones from the first figure.
 pub(crate) fn reported_keys(events: &[Event]) -> usize {
     let count = |event: &Event| {
-        let (number, unit) = event.text.split_once("has lost at least ")?.1.split_once(' ')?;
+        let (_, amount) = event
+            .text
+            .split_once(", which had ")
+            .or(event.text.split_once("has lost at least "))?;
+        let (number, unit) = amount.split_once(' ')?;
         number.replace(',', "").parse::<usize>().ok().filter(|_| unit.starts_with("key"))
     };
     events.iter().filter(|event| event.kind == "writes-lost").filter_map(count).sum()

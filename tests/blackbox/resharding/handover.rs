@@ -54,6 +54,12 @@ async fn a_failover_in_another_shard_causes_no_stale_read_before_the_handover() 
     let (source, target) = (&stage.nodes[0], &stage.nodes[2]);
     stage.master_becomes(2, &stage.nodes[5]).await;
     config_set(source, "migrate-batch-rate-limit-mb", "64").await;
+    let is_called_off = eventually("the step has ended", async || {
+        let info = source.call(&["CLUSTER", "INFO"]).await.text();
+        (!info.contains("state: start")).then(|| info.contains("state: fail")).ok_or(info)
+    });
+    // A step that was called off for the topology is repeated once the source has that.
+    outdated.store(is_called_off.await, SeqCst);
     is_sending(source, "success").await;
     takes_write(target, &key, "new").await;
 

@@ -46,14 +46,6 @@ pub(crate) fn exact_duration(ms: Option<u64>) -> Option<String> {
     Some(humantime::format_duration(Duration::from_millis(ms?)).to_string())
 }
 
-pub(crate) fn bytes(count: u64) -> String {
-    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match units.into_iter().find(|(size, _)| count >= *size) {
-        Some((size, unit)) => format!("{:.1} {unit}", count as f64 / size as f64),
-        None => format!("{count} B"),
-    }
-}
-
 /// The name of an HTTP status.
 pub(crate) fn reason(status: String) -> Option<&'static str> {
     status.parse::<http::StatusCode>().ok()?.canonical_reason()
@@ -79,7 +71,7 @@ mod tests {
             [-5e3, 119e3, 120e3, 1728e5].map(|ms| duration(ms, Language::English)),
             ["0 s", "119 s", "2 min", "2 d"]
         );
-        assert_eq!([1023, 1536].map(bytes), ["1023 B", "1.5 KiB"]);
+        assert_eq!([1023, 1536].map(portolan_types::byte_size), ["1023 B", "1.5 KiB"]);
     }
 
     #[test]

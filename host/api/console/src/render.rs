@@ -100,7 +100,7 @@ fn environment() -> Environment<'static> {
     templates.add_filter("reason", format::reason);
     templates.add_filter("utc", format::utc);
     templates.add_filter("exact_duration", format::exact_duration);
-    templates.add_filter("bytes", format::bytes);
+    templates.add_filter("bytes", portolan_types::byte_size);
     templates
 }
 

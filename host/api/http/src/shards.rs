@@ -26,7 +26,8 @@ pub(crate) use members::{
 };
 pub(crate) use migrations::{change_migration, migrate, migrations};
 pub(crate) use plans::{
-    apply, automatic, delete_automatic, explain, plan, plans, put_automatic, rebalance,
+    apply, automatic, cancel_plan, delete_automatic, explain, pause_plan, plan, plans,
+    put_automatic, rebalance, resume_plan,
 };
 pub(crate) use settings::{
     change_shard, delete_tls, preview, put_mode, put_password, put_settings, put_tls, settings,

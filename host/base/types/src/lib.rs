@@ -9,6 +9,7 @@
 extern crate self as portolan_types;
 
 pub mod address;
+mod bytes;
 mod clock;
 mod document;
 mod error_kind;
@@ -26,6 +27,7 @@ pub mod text;
 mod trouble;
 mod word;
 
+pub use bytes::byte_size;
 pub use clock::{ClockHold, VirtualClock, age_ms, now_ms, time_of_day, unix_ms};
 pub use document::Document;
 pub use error_kind::ErrorKind;

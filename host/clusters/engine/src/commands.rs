@@ -118,6 +118,35 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
+    /// Makes a running Kvrocks migration fail, if that disturbs no client. The migration may still succeed, so the
+    /// caller goes on polling it.
+    async fn interrupt(&self, _: &Transfer) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Tells a Kvrocks source that the slots which it has just sent belong to the target, in such a way that their keys
+    /// stay on its disk. Idempotent.
+    async fn keep_sent_keys(&self, _: &Transfer) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Makes a master send its replicas something that changes no data, so that their positions show whether they still
+    /// hear from it.
+    async fn prompt_replicas(&self, _: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Disconnects the clients that a migration or a pause of writes has left without an answer, and returns their
+    /// number. Finds only those that have waited for [`STRANDED_AFTER`](crate::STRANDED_AFTER).
+    async fn free_clients(&self, _: &NodeAccess) -> Result<usize, NodeError> {
+        Ok(0)
+    }
+
+    /// Gives an empty server a new node id. The nodes of a cluster ignore the id of a removed node for a minute or more.
+    async fn renew_id(&self, _: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
+    }
+
     /// Stops a migration. Slots that already have the new owner stay there.
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError>;
 

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use portolan_types::{Message, message};
 
+use crate::capacity::Capacity;
+use crate::contents::{Contents, Depth, Method, Ttl};
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
@@ -246,6 +248,42 @@ pub trait Engine: Send + Sync {
         _slots: SlotRange,
     ) -> Result<Option<SlotRange>, NodeError> {
         Ok(None)
+    }
+
+    /// How much a node holds, and its limits.
+    async fn capacity(&self, _: &NodeAccess) -> Result<Capacity, NodeError> {
+        Ok(Capacity::default())
+    }
+
+    /// Measures the keys that a master has in some slots, without changing them or their time of last use.
+    async fn contents(
+        &self,
+        _: &NodeAccess,
+        _: SlotRange,
+        _: Depth,
+    ) -> Result<Contents, NodeError> {
+        Ok(Contents::default())
+    }
+
+    /// How [`EngineCommands::migrate`](crate::EngineCommands::migrate) would move the keys of a transfer.
+    async fn method(&self, _: &Transfer) -> Result<Method, NodeError> {
+        Ok(Method::Native)
+    }
+
+    /// The TTL of each of these keys. Only for Kvrocks.
+    async fn ttls(&self, _: &NodeAccess, _keys: &[Vec<u8>]) -> Result<Vec<Ttl>, NodeError> {
+        Ok(vec![])
+    }
+
+    /// How many of these keys return fewer elements than their stated length. Only for Kvrocks.
+    async fn count_emptied(&self, _: &NodeAccess, _keys: &[Vec<u8>]) -> Result<u64, NodeError> {
+        Ok(0)
+    }
+
+    /// The blocking command of each client that might wait for ever if its key left this node, and that
+    /// [`EngineCommands::free_clients`](crate::EngineCommands::free_clients) might not free.
+    async fn waiting_clients(&self, _: &NodeAccess) -> Result<Vec<String>, NodeError> {
+        Ok(vec![])
     }
 
     /// The load of a master that serves `slots`.

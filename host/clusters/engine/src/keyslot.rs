@@ -8,12 +8,14 @@ use crate::slots::SLOTS;
 /// The slot of a key: the CRC16 (XMODEM) of the part between its first `{` and the next `}`, or of the whole
 /// key if there is no such part.
 pub fn hash_slot(key: &str) -> u16 {
-    let tag = key
-        .split_once('{')
-        .and_then(|(_, rest)| rest.split_once('}'))
-        .map(|(tag, _)| tag)
-        .filter(|tag| !tag.is_empty());
-    crc16(tag.unwrap_or(key).as_bytes()) % SLOTS
+    slot_of(key.as_bytes())
+}
+
+/// [`hash_slot`] for a key that need not be text.
+pub(crate) fn slot_of(key: &[u8]) -> u16 {
+    let rest = memchr::memchr(b'{', key).map(|open| &key[open + 1..]);
+    let tag = rest.and_then(|rest| Some(&rest[..memchr::memchr(b'}', rest)?]));
+    crc16(tag.filter(|tag| !tag.is_empty()).unwrap_or(key)) % SLOTS
 }
 
 /// A key of this slot that no application uses.

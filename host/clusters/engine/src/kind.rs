@@ -33,7 +33,7 @@ impl EngineKind {
         }
     }
 
-    /// Whether a running migration can be stopped.
+    /// Whether the servers have a command that stops a running migration.
     pub fn can_stop_migrations(self) -> bool {
         self == Self::Redis
     }

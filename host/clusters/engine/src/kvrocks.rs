@@ -1,5 +1,7 @@
 //! The engine for Kvrocks. It uses `CLUSTERX` and the read-only `CLUSTER` commands.
 
+mod collections;
+mod contents;
 mod hold;
 mod log;
 mod migrate;
@@ -7,6 +9,7 @@ mod probe;
 mod resync;
 mod text;
 mod topology;
+mod waiters;
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -18,8 +21,10 @@ use parking_lot::Mutex;
 use portolan_types::{Message, message};
 
 use self::text::{parse_nodes, parse_version};
+use crate::capacity::Capacity;
 use crate::clusterx::Clusterx;
 use crate::commands::EngineCommands;
+use crate::contents::{Contents, Depth, Method, Ttl};
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
@@ -47,18 +52,28 @@ const NO_SUCH_CLIENT_COMMAND: &str = "try CLIENT";
 const PERSIST: &str = "persist-cluster-nodes-enabled";
 /// How many keys one `SCAN` asks for when it looks for the first key.
 const A_FEW: &str = "10";
+/// How long to wait for a page of keys or their elements, which may have to come from disk.
+const READING: Duration = Duration::from_secs(10);
 
 /// The Kvrocks engine.
 #[derive(Clone)]
 pub struct Kvrocks {
     pub(crate) links: NodeConnections,
+    /// The connections on which keys are read, so that probes do not wait behind them.
+    slow_links: NodeConnections,
     writes: Arc<Mutex<HashMap<NodeAddr, probe::WriteProbe>>>,
+    cursor: Arc<Mutex<contents::LastCursor>>,
 }
 
 impl Kvrocks {
     /// Creates an engine whose connections appear in a node's `CLIENT LIST` as `client_name`.
     pub fn new(client_name: &str) -> Self {
-        Self { links: NodeConnections::new(client_name), writes: Arc::default() }
+        Self {
+            links: NodeConnections::new(client_name),
+            slow_links: NodeConnections::patient(client_name, READING),
+            writes: Arc::default(),
+            cursor: Arc::default(),
+        }
     }
 
     async fn text(&self, node: &NodeAccess, words: &[&str]) -> Result<String, NodeError> {
@@ -210,9 +225,38 @@ impl Engine for Kvrocks {
             memory_used: number(&info, "used_memory_rss"),
             disk_used,
             disk_total,
-            data_bytes: number(&info, "used_db_size"),
+            data_bytes: Some(Capacity::of_kvrocks(&info).data_bytes),
             ..Statistics::default()
         })
+    }
+
+    async fn capacity(&self, node: &NodeAccess) -> Result<Capacity, NodeError> {
+        Ok(Capacity::of_kvrocks(&self.text(node, &["INFO"]).await?))
+    }
+
+    async fn contents(
+        &self,
+        node: &NodeAccess,
+        slots: SlotRange,
+        depth: Depth,
+    ) -> Result<Contents, NodeError> {
+        self.measure(node, slots, depth).await
+    }
+
+    async fn method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+        self.choose_method(transfer).await
+    }
+
+    async fn ttls(&self, node: &NodeAccess, keys: &[Vec<u8>]) -> Result<Vec<Ttl>, NodeError> {
+        self.read_ttls(node, keys).await
+    }
+
+    async fn count_emptied(&self, node: &NodeAccess, keys: &[Vec<u8>]) -> Result<u64, NodeError> {
+        self.find_emptied(node, keys).await
+    }
+
+    async fn waiting_clients(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
+        self.blocking_commands(node).await
     }
 
     async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
@@ -293,6 +337,22 @@ impl EngineCommands for Kvrocks {
         let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
         let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
         killed.await.map(drop)
+    }
+
+    async fn interrupt(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.cut_import(transfer).await
+    }
+
+    async fn keep_sent_keys(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.disown_without_deleting(transfer).await
+    }
+
+    async fn prompt_replicas(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.links.run(node, [probe::harmless_write()]).await
+    }
+
+    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
+        self.disconnect_stream_readers(node).await
     }
 
     async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {

@@ -5,6 +5,8 @@
 //!
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
+//! * `contents`, `capacity`: what the slots of a migration hold, and what its target has room for. `clients`: who is
+//!   connected to a node.
 //! * `strays`: finds the writes that only a future replica has.
 //! * `risks`: finds the settings that risk data loss. `write_test` tries a write, `rehearsal` a failover.
 //! * `profile`: compares a replica's configuration with its master's.
@@ -24,8 +26,11 @@
 #![forbid(unsafe_code)]
 
 mod abandoned;
+mod capacity;
+mod clients;
 mod clusterx;
 mod commands;
+mod contents;
 mod disk;
 mod engine;
 mod engines;
@@ -67,7 +72,10 @@ pub mod suite;
 pub mod twin;
 
 pub use self::abandoned::release_abandoned;
+pub use self::capacity::{Capacity, Eviction, Limit, LimitKind};
+pub use self::clients::STRANDED_AFTER;
 pub use self::commands::EngineCommands;
+pub use self::contents::{Contents, Depth, Method, SlotContents, Ttl};
 pub use self::disk::DiskRoom;
 pub use self::engine::Engine;
 pub use self::engines::Engines;
@@ -94,7 +102,7 @@ pub use self::sentinel::{
     Hello, WatchedMaster, fail_over_by_sentinel, listen_to_sentinels, votes_needed,
     watched_by_sentinel,
 };
-pub use self::settings::replaced_settings;
+pub use self::settings::{MIGRATE_TYPE, replaced_settings};
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};
 pub use self::standalone::{check_identity, tagged_anew};
 pub use self::standing::StandingConnection;

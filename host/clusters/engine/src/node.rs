@@ -219,6 +219,8 @@ pub struct Probe {
     /// Whether the node is a master that keeps a replica waiting for a full copy: see
     /// [`withhold`](crate::EngineCommands::withhold).
     pub is_withholding: bool,
+    /// Whether the node is a Redis or Valkey master that is preparing or sending a full copy for a replica.
+    pub is_sending_copy: bool,
     /// False for a replica with `replica-announced no`.
     pub is_announced: bool,
     /// The priority that a replica has in its own settings.
@@ -258,6 +260,7 @@ impl Probe {
             is_barred: false,
             is_held: false,
             is_withholding: false,
+            is_sending_copy: false,
             is_announced: true,
             priority: None,
             follows: None,

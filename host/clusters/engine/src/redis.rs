@@ -5,7 +5,9 @@
 //! The nodes decide who owns a slot: it changes its owner only together with its keys, by a migration
 //! ([`migrate`], [`key_by_key`]).
 
+mod atomic;
 mod batches;
+mod contents;
 mod fence;
 mod hold;
 mod inheritance;
@@ -34,7 +36,10 @@ pub(crate) use self::hold::own_password;
 use self::turns::Turns;
 use self::view::GossipView;
 use self::writes::LastWrites;
+use crate::capacity::Capacity;
+use crate::clients;
 use crate::commands::EngineCommands;
+use crate::contents::{Contents, Depth, Method};
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
@@ -261,6 +266,23 @@ impl Engine for Redis {
         })
     }
 
+    async fn capacity(&self, node: &NodeAccess) -> Result<Capacity, NodeError> {
+        Ok(Capacity::of_redis(&self.ask::<String>(node, &["INFO"]).await?))
+    }
+
+    async fn contents(
+        &self,
+        node: &NodeAccess,
+        slots: SlotRange,
+        depth: Depth,
+    ) -> Result<Contents, NodeError> {
+        self.measure(node, slots, depth).await
+    }
+
+    async fn method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+        self.choose_method(transfer).await
+    }
+
     async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
         let info: String = self.ask(node, &["INFO"]).await?;
         Ok(NodeFigures::of(&info))
@@ -365,6 +387,36 @@ impl EngineCommands for Redis {
 
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
         self.stop_transfer(transfer).await
+    }
+
+    async fn prompt_replicas(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        // `WAIT` for more replicas than there are adds a request for acknowledgement to the replication stream. An idle
+        // server notices the timeout only at its next tick, so it is kept busy.
+        let keep_awake = async {
+            loop {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+                if let Err(error) = self.execute(node, &["PING"]).await {
+                    break Err(error);
+                }
+            }
+        };
+        let wait = self.slow_links.run(node, [command(&["WAIT", "1000000", "1"])]);
+        tokio::select! { biased; waited = wait => waited, failed = keep_awake => failed }
+    }
+
+    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
+        if self.valkey_release(node).await?.is_none() {
+            return Ok(0);
+        }
+        // After a pause of writes, Valkey 9.1 never goes on with a command of which it had read only a part.
+        clients::disconnect(&self.links, node, |it| {
+            it.field("flags") == "N" && it.number("qbuf") > 0 && it.is_silent()
+        })
+        .await
+    }
+
+    async fn renew_id(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.execute(node, &["CLUSTER", "RESET", "HARD"]).await
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {

@@ -19,6 +19,8 @@ pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
 /// settings. Between two commands, Portolan could change them to block the master's writes.
 pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
+/// The Kvrocks setting that Portolan replaces at the source of a migration, and the only value that it replaces.
+pub const MIGRATE_TYPE: (&str, &str) = ("migrate-type", "redis-command");
 /// Portolan stores its own state, such as a node's topology version, in numeric server settings. It uses values from
 /// this number upwards, which are far above what operators set and still fit a C `int`.
 pub(crate) const OWN_NUMBERS: u64 = 1 << 30;

@@ -423,6 +423,10 @@ impl EngineCommands for Standalone {
         Err(no_slots())
     }
 
+    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
+        self.server().free_clients(node).await
+    }
+
     async fn pause(&self, node: &NodeAccess, time: std::time::Duration) -> Result<(), NodeError> {
         self.server().pause(node, time).await
     }

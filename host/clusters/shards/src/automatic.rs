@@ -5,6 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::migration::Terms;
+
 /// The settings for automatic balancing of a cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -29,6 +31,9 @@ pub struct Automatic {
     /// The largest number of bytes that one run of the balancing policy may move, as far as sizes are known.
     #[serde(default)]
     pub max_bytes: Option<u64>,
+    /// The rate limit of each plan, in bytes per second. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes_per_s: Option<u64>,
 }
 
 fn no_settings() -> Value {
@@ -59,6 +64,7 @@ impl Automatic {
             max_moves: Self::usual_moves(),
             max_slots: Self::usual_slots(),
             max_bytes: None,
+            max_bytes_per_s: None,
         }
     }
 
@@ -99,12 +105,22 @@ impl Automatic {
 
     /// Whether the cluster may be balanced now.
     pub fn is_due(&self, last_ms: u64, now_ms: u64) -> bool {
+        self.is_within_hours(now_ms)
+            && age_ms(last_ms, now_ms) >= self.interval_s.saturating_mul(1_000)
+    }
+
+    /// The terms of the schedule's plans. They accept no risk.
+    pub(crate) fn terms(&self) -> Terms {
+        Terms { max_bytes_per_s: self.max_bytes_per_s, ..Terms::default() }
+    }
+
+    /// Whether slots may move at this time.
+    pub(crate) fn is_within_hours(&self, now_ms: u64) -> bool {
         let hour = now_ms / 3_600_000 % 24;
-        let within = self.hours.is_none_or(|Hours { from, to }| {
+        self.hours.is_none_or(|Hours { from, to }| {
             let (from, to) = (u64::from(from), u64::from(to));
             if from < to { (from..to).contains(&hour) } else { hour >= from || hour < to }
-        });
-        within && age_ms(last_ms, now_ms) >= self.interval_s.saturating_mul(1_000)
+        })
     }
 }
 

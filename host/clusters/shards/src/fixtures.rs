@@ -6,11 +6,13 @@ use portolan_consensus::Journal;
 use portolan_consensus::documents::{Document, decode, encode};
 use serde_json::Value;
 
+use crate::automatic::Automatic;
 use crate::control::Readings;
 use crate::events::EventKind;
 use crate::migration::Migrations;
 use crate::model::Cluster;
 use crate::model::samples::cluster;
+use crate::plans::Plans;
 
 const FIXTURE: &str = include_str!("../tests/level-2.json");
 
@@ -71,6 +73,23 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
         "histories",
         "sealed_sample",
     ] {
+        assert!(fixture.contains(field) && !written.contains(field), "{field}");
+    }
+}
+
+#[test]
+fn the_documents_of_level_5_are_read_whole_and_their_fields_are_written_only_if_used() {
+    let fixture = include_str!("../tests/level-5.json");
+    is_read_whole_from::<Cluster>(fixture, "cluster/ns/c");
+    is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
+    is_read_whole_from::<Plans>(fixture, "plans/ns/c");
+    let mut queue = Migrations::default();
+    queue.add("5".parse().unwrap(), 1, false);
+    let balanced = Cluster { automatic: Some(Automatic::new("drain".into())), ..cluster(2, 2) };
+    let written = String::from_utf8([encode(&balanced), encode(&queue)].concat()).unwrap();
+    for field in
+        ["accept", "max_bytes_per_s", "dropped", "\"plan\"", "\"size\"", "bytes_moved", "steps"]
+    {
         assert!(fixture.contains(field) && !written.contains(field), "{field}");
     }
 }

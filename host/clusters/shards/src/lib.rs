@@ -70,7 +70,7 @@ pub use events::{Event, EventKind, is_mishap, may_have_lost_writes};
 pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use lags::{LagHistory, LagSamples, Lags};
-pub use migration::{Job, JobState, JobView};
+pub use migration::{Amount, Job, JobAction, JobState, JobView, Risk, Terms};
 pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
 pub use nodes::{Comparison, Link, PushReport, Rehearsal};
@@ -89,8 +89,8 @@ pub use service::{
 };
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
-    ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
-    NewNodes, SentinelSource, TakeoverPreview,
+    ClusterStatus, FailoverRequest, ImportRequest, MigrationRequest, NewCluster, NewNodes,
+    QueuedMigrations, SentinelSource, TakeoverPreview,
 };
 pub use shards::Shards;
 pub use sightings::{ClusterSighting, NodeFailure, ShardSighting, Sightings};

@@ -76,7 +76,7 @@ impl ClusterMetrics {
         for job in &queue.jobs {
             let at = match job.state {
                 JobState::Done | JobState::Cancelled => continue,
-                JobState::Queued | JobState::Paused => 0,
+                JobState::Queued | JobState::Paused if !job.is_running() => 0,
                 JobState::Failed => 2,
                 _ => 1,
             };

@@ -1,6 +1,12 @@
 //! The queue of a cluster's slot migrations: documents and pure functions.
 
-use std::collections::VecDeque;
+mod actions;
+mod fit;
+mod risks;
+mod step;
+mod view;
+
+use std::collections::{BTreeMap, VecDeque};
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{Arrival, NodeId, SlotRange};
@@ -8,13 +14,23 @@ use portolan_types::{Message, age_ms, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::actions::Circumstances;
+pub use self::actions::JobAction;
+pub(crate) use self::fit::{FillRule, Incoming, ShardFill};
+pub(crate) use self::risks::stall;
+pub use self::risks::{Risk, Terms};
+pub use self::step::Amount;
+pub(crate) use self::step::{Scheduled, Step, Steps, Unconfirmed, step_depth};
+pub use self::view::JobView;
+pub(crate) use self::view::time_left;
 use crate::model::Cluster;
+use crate::plans::KEPT_PLANS;
 
 /// How many finished migrations are kept.
 const KEPT: usize = 100;
 /// After this many failures, a migration waits for an operator.
 pub(crate) const MAX_ATTEMPTS: u32 = 5;
-/// After this many milliseconds a running migration counts as slow, and migrations between other shards may run beside
+/// After this many milliseconds a step of a migration counts as slow, and migrations between other shards may run beside
 /// it.
 const SLOW_MS: u64 = 300_000;
 /// The pause after the first failure, in milliseconds. It doubles with each further one.
@@ -106,6 +122,24 @@ pub struct Job {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
+    /// The id of the plan that the migration belongs to. This and the following fields are stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<u64>,
+    /// What the slots held when the migration was requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<Amount>,
+    /// How many bytes have moved, as measured at the source before each step.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub bytes_moved: u64,
+    #[serde(flatten)]
+    pub terms: Terms,
+    #[serde(default, skip_serializing_if = "Steps::are_unused")]
+    #[schemars(skip)]
+    pub steps: Steps,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// The server process to which a migration sends its keys. Only that process knows whether all keys have arrived.
@@ -127,17 +161,52 @@ impl Job {
 
     /// Sets the job's state, and records the end time if the state is final.
     pub fn enter(&mut self, state: JobState) {
-        self.state = state;
+        (self.state, self.steps.goes_on) = (state, false);
         if state.is_over() {
             self.ended_at_ms = Some(now_ms());
             self.bytes_left = None;
         }
     }
 
-    /// Whether the migration has run so long that other migrations should not wait for it.
+    /// Whether the migration is in a step, or between two.
+    pub fn is_running(&self) -> bool {
+        self.state.is_under_way() || self.state == JobState::Queued && self.steps.goes_on
+    }
+
+    /// The slots that the source was last asked to send.
+    pub(crate) fn in_flight(&self) -> SlotRange {
+        self.steps.current.map_or(self.slots, |step| step.slots)
+    }
+
+    /// When the last attempt at [`Job::in_flight`] began.
+    pub(crate) fn attempted_at_ms(&self) -> Option<u64> {
+        self.steps.current.map(|step| step.started_at_ms).or(self.started_at_ms)
+    }
+
+    pub(crate) fn step_age_ms(&self, now_ms: u64) -> u64 {
+        self.attempted_at_ms().map_or(0, |since| now_ms.saturating_sub(since))
+    }
+
+    /// The state of a migration whose step is under way, apart from any request to stop.
+    pub(crate) fn state_of_step(&self) -> JobState {
+        match self.steps.current {
+            Some(Step { is_accepted: false, .. }) => JobState::Starting,
+            _ => JobState::Running,
+        }
+    }
+
+    /// What has moved so far.
+    pub(crate) fn moved(&self) -> Amount {
+        Amount {
+            slots: self.slots_done.into(),
+            keys: self.keys_moved.unwrap_or(0),
+            bytes: self.bytes_moved,
+        }
+    }
+
+    /// Whether a step has run so long that other migrations should not wait for it.
     pub fn is_slow(&self, now_ms: u64) -> bool {
-        let since = self.started_at_ms.unwrap_or(now_ms);
-        self.state.is_under_way() && now_ms.saturating_sub(since) > SLOW_MS
+        self.state.is_under_way() && self.step_age_ms(now_ms) > SLOW_MS
     }
 
     fn backoff_ms(&self) -> u64 {
@@ -169,13 +238,23 @@ impl Job {
     pub fn progressed(&mut self, keys: Option<u64>, bytes_left: Option<u64>) {
         if let Some(keys) = keys {
             self.keys_moved = Some(self.keys_moved.unwrap_or(0) + keys);
+            self.steps.current.iter_mut().for_each(|step| step.keys_ahead += keys);
         }
         self.bytes_left = bytes_left;
     }
 
+    /// Counts slots that have changed their owner, by what they were measured to hold. The engine's count of their keys
+    /// can fall short: Kvrocks gives none, and one is lost whenever the store has changed during a look.
+    pub(crate) fn count_arrived(&mut self, arrived: Amount) {
+        let ahead = self.steps.current.map_or(0, |it| it.keys_ahead);
+        self.progressed(Some(arrived.keys.saturating_sub(ahead)), None);
+        self.steps.current.iter_mut().for_each(|step| step.keys_ahead -= arrived.keys);
+        self.bytes_moved += arrived.bytes;
+    }
+
     /// Records a failed attempt. The job is queued again with backoff, or marked as failed after the last attempt.
     pub fn failed(&mut self, reason: Message, now_ms: u64) {
-        self.attempts += 1;
+        (self.attempts, self.steps.goes_on) = (self.attempts + 1, false);
         self.reason = Some(reason);
         if self.attempts < MAX_ATTEMPTS {
             self.state = JobState::Queued;
@@ -186,48 +265,23 @@ impl Job {
     }
 }
 
-/// A migration as users see it, with values derived from the job and the time.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct JobView {
-    /// The stored state of the migration.
-    #[serde(flatten)]
-    pub job: Job,
-    /// The number of slots in the migration.
-    pub slots_total: u16,
-    /// Milliseconds from when keys began to move until the present, or until the migration ended.
-    pub elapsed_ms: Option<u64>,
-    /// The average number of slots moved per second since the migration began.
-    pub rate_slots_per_s: Option<f64>,
-    /// When the migration would end at its average rate, in milliseconds since 1970.
-    pub expected_end_ms: Option<u64>,
-}
-
-impl JobView {
-    /// The view of a migration at the time `now_ms`.
-    pub fn of(job: Job, now_ms: u64) -> Self {
-        let (total, done) = (job.slots.count(), job.slots_done);
-        let until = job.ended_at_ms.unwrap_or(now_ms);
-        let ms = job.started_at_ms.map(|started| until.saturating_sub(started));
-        let rate =
-            ms.filter(|ms| *ms > 0 && done > 0).map(|ms| f64::from(done) * 1_000.0 / ms as f64);
-        let goes_on = job.state.is_under_way() && done < total;
-        let left = rate.filter(|_| goes_on).map(|rate| f64::from(total - done) * 1_000.0 / rate);
-        Self {
-            slots_total: total,
-            elapsed_ms: ms,
-            rate_slots_per_s: rate,
-            expected_end_ms: left.map(|ms| now_ms.saturating_add(ms as u64)),
-            job: Job { receiver: None, ..job },
-        }
-    }
-}
-
 /// A cluster's migrations, oldest first. One runs at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migrations {
     next: u64,
     /// The migrations, oldest first.
     pub jobs: VecDeque<Job>,
+    /// For each recent plan, what became of those of its migrations that are no longer in `jobs`. Stored from feature
+    /// level 5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dropped: BTreeMap<u64, DroppedJobs>,
+}
+
+/// The sum of some ended migrations of one plan.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DroppedJobs {
+    pub moved: Amount,
+    pub has_cancelled: bool,
 }
 
 impl Document for Migrations {}
@@ -238,25 +292,22 @@ impl Migrations {
         self.jobs.iter_mut().find(|job| job.id == id)
     }
 
-    /// The slot migration to work on now: the one that is running, or else the first queued one that may begin.
-    pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
-        let mut jobs = self.jobs.iter();
-        jobs.clone()
-            .find(|job| job.state.is_under_way())
-            .or_else(|| jobs.find(|job| job.is_due(now_ms)))
-    }
-
     /// The migrations that the leader should advance: all long-running ones, plus one other. A queued migration may
     /// start only if it shares no shard with a long-running one.
     pub(crate) fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
         let slow = self.jobs.iter().filter(|job| job.is_slow(now_ms));
         let mut due: Vec<&Job> = slow.collect();
-        let shards = |job: &Job| [cluster.owner(job.slots), cluster.index_of(job.target)];
+        let shards =
+            |job: &Job| [job.ends(cluster).map(|(from, _)| from), cluster.index_of(job.target)];
         let busy: Vec<usize> = due.iter().flat_map(|job| shards(job)).flatten().collect();
         let is_free = |job: &Job| !shards(job).iter().flatten().any(|shard| busy.contains(shard));
         let mut jobs = self.jobs.iter().filter(|job| !job.is_slow(now_ms));
         let current = jobs.clone().find(|job| job.state.is_under_way());
-        let current = current.or_else(|| jobs.find(|job| job.is_due(now_ms) && is_free(job)));
+        let current = current.or_else(|| jobs.clone().find(|job| job.is_running() && is_free(job)));
+        // Migrations of the same slots keep their order, even while the first one is postponed.
+        let is_first = |job: &Job| self.about(job.slots).is_none_or(|first| first.id == job.id);
+        let current = current
+            .or_else(|| jobs.find(|job| job.is_due(now_ms) && is_free(job) && is_first(job)));
         due.extend(current);
         due
     }
@@ -265,6 +316,14 @@ impl Migrations {
     pub(crate) fn about(&self, slots: SlotRange) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
         jobs.find(|job| !job.state.is_over() && job.slots.overlaps(slots))
+    }
+
+    /// Whether this master has received a step that none of its replicas has confirmed.
+    pub(crate) fn is_unconfirmed_at(&self, master: &NodeId) -> bool {
+        self.jobs
+            .iter()
+            .filter_map(|job| job.steps.unconfirmed.as_ref())
+            .any(|it| it.master == *master)
     }
 
     /// An unfinished slot migration that moves slots to this shard.
@@ -295,6 +354,11 @@ impl Migrations {
             was_there: false,
             force: false,
             receiver: None,
+            plan: None,
+            size: None,
+            bytes_moved: 0,
+            terms: Terms::default(),
+            steps: Steps::default(),
         }
     }
 
@@ -312,8 +376,15 @@ impl Migrations {
         let over = self.jobs.iter().filter(|job| job.state.is_over()).count();
         if over > KEPT
             && let Some(oldest) = self.jobs.iter().position(|job| job.state.is_over())
+            && let Some(job) = self.jobs.remove(oldest)
+            && let Some(plan) = job.plan
         {
-            self.jobs.remove(oldest);
+            let dropped = self.dropped.entry(plan).or_default();
+            dropped.moved = dropped.moved + job.moved();
+            dropped.has_cancelled |= job.state == JobState::Cancelled;
+            if self.dropped.len() > KEPT_PLANS {
+                self.dropped.pop_first();
+            }
         }
         id
     }
@@ -373,6 +444,39 @@ mod tests {
         text.parse().unwrap()
     }
 
+    fn current(queue: &Migrations, now_ms: u64) -> Option<u64> {
+        queue.due(&cluster(3, 1), now_ms).last().map(|job| job.id)
+    }
+
+    #[test]
+    fn a_slot_is_not_called_back_before_it_has_left() {
+        let mut queue = Migrations::default();
+        let (there, _back) = (queue.add(range("5"), 1, false), queue.add(range("5"), 0, false));
+        queue.get_mut(there).unwrap().not_before_ms = 1_000;
+        assert_eq!((current(&queue, 0), current(&queue, 1_000)), (None, Some(there)));
+    }
+
+    #[test]
+    fn moved_keys_are_counted_once_whether_or_not_the_engine_has_counted_them() {
+        let mut queue = Migrations::default();
+        let id = queue.add(range("0-1"), 1, false);
+        let job = queue.get_mut(id).unwrap();
+        let (slots, slot) = (job.slots, Amount { slots: 1, keys: 10, bytes: 100 });
+        job.steps.current = Some(Step {
+            slots,
+            size: slot + slot,
+            started_at_ms: 0,
+            version: 1,
+            is_accepted: true,
+            keys_ahead: 0,
+        });
+        job.progressed(Some(14), None);
+        job.count_arrived(slot);
+        assert_eq!(job.keys_moved, Some(14));
+        job.count_arrived(slot);
+        assert_eq!((job.keys_moved, job.bytes_moved), (Some(20), 200));
+    }
+
     #[test]
     fn ranges_are_cut_at_their_owners() {
         let texts = |ranges: &[&str], target| {
@@ -414,20 +518,23 @@ mod tests {
         let mut queue = Migrations::default();
         let first = queue.add(range("1"), 1, false);
         let second = queue.add(range("2"), 1, false);
-        assert_eq!(queue.current(now_ms()).unwrap().id, first);
+        assert_eq!(current(&queue, now_ms()), Some(first));
         queue.get_mut(second).unwrap().state = JobState::Running;
-        assert_eq!(queue.current(now_ms()).unwrap().id, second, "it is under way");
+        assert_eq!(current(&queue, now_ms()), Some(second), "it is under way");
+        let job = queue.get_mut(second).unwrap();
+        (job.state, job.steps.goes_on) = (JobState::Queued, true);
+        assert_eq!(current(&queue, now_ms()), Some(second), "it is between two steps");
         queue.get_mut(second).unwrap().state = JobState::Done;
 
         for attempt in 1..=MAX_ATTEMPTS {
-            assert!(queue.current(u64::MAX).is_some());
+            assert!(current(&queue, u64::MAX).is_some());
             let job = queue.get_mut(first).unwrap();
             job.failed("no luck".into(), now_ms());
             assert_eq!(job.attempts, attempt);
-            assert!(queue.current(now_ms()).is_none(), "not at once");
+            assert!(current(&queue, now_ms()).is_none(), "not at once");
         }
         assert_eq!(queue.get_mut(first).unwrap().state, JobState::Failed);
-        assert!(queue.current(u64::MAX).is_none());
+        assert!(current(&queue, u64::MAX).is_none());
         assert!(queue.about(range("0-5")).is_some(), "it may be resumed");
         assert!(queue.towards(1).is_some() && queue.towards(2).is_none());
     }

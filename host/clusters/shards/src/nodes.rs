@@ -4,7 +4,7 @@
 //! * `door` sends every command that changes a server. `push`, `leaving`, `originals` and `early_fences` go through it.
 //! * `sentinels` finds out whether Sentinels are in charge of a replica set's failovers.
 //! * `rehearsal` and `comparison` check beforehand that a failover would work, and `suitability` does so for a
-//!   migration.
+//!   migration. `measuring` finds out what a migration would carry, and `stranded` frees the clients that it leaves behind.
 
 mod comparison;
 mod desired;
@@ -15,12 +15,14 @@ mod known_processes;
 mod last_copy;
 mod leaving;
 mod letting_go;
+mod measuring;
 mod originals;
 mod provenance;
 mod push;
 mod rehearsal;
 mod reserved;
 mod sentinels;
+mod stranded;
 mod suitability;
 mod transfers;
 
@@ -42,6 +44,7 @@ pub(crate) use self::door::cannot_copy;
 use self::early_fences::EarlyFences;
 pub(crate) use self::early_fences::FenceOrder;
 use self::known_processes::KnownProcesses;
+pub(crate) use self::measuring::{Bookings, Measurement};
 pub(crate) use self::provenance::{log_mark, unproven};
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
@@ -50,10 +53,10 @@ pub use self::rehearsal::Rehearsal;
 use self::rehearsal::{Blockers, Rehearsals};
 use self::reserved::ReservedNodes;
 pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
+use self::stranded::DueChecks;
 pub(crate) use self::transfers::UnsettledSlots;
 use crate::error::ShardsError;
 use crate::lags::Lags;
-use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::options::ShardsOptions;
 use crate::patience::SiteHealth;
@@ -89,6 +92,7 @@ pub(crate) struct Nodes {
     pub(crate) early_fences: EarlyFences,
     pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
     known_processes: KnownProcesses,
+    due_checks: DueChecks,
     /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
     /// conflict on the cluster's document.
     recording: Arc<tokio::sync::Mutex<()>>,
@@ -113,6 +117,7 @@ impl Nodes {
             early_fences: EarlyFences::default(),
             site_health: Arc::default(),
             known_processes: KnownProcesses::default(),
+            due_checks: DueChecks::default(),
             recording: Arc::default(),
             pace: Arc::default(),
         }
@@ -164,11 +169,11 @@ impl Nodes {
         })
     }
 
-    /// Describes the transfer of some of a migration's slots between two masters.
+    /// Describes the transfer of some slots between two masters, after this many failed attempts.
     pub(crate) fn transfer(
         &self,
         cluster: &Cluster,
-        job: &Job,
+        attempts: u32,
         slots: SlotRange,
         source: &Node,
         target: &Node,
@@ -179,7 +184,7 @@ impl Nodes {
             source_id: source.id.clone(),
             target: self.access(cluster, target)?,
             target_id: target.id.clone(),
-            attempts: job.attempts,
+            attempts,
         })
     }
 

@@ -102,7 +102,7 @@ pub struct ShardsOptions {
     pub failover_max_lag: MaxLag,
     /// How long automatic balancing leaves a slot alone after it has moved, in milliseconds.
     pub move_cool_down_ms: u64,
-    /// A shard gets no further slots while its master uses more than this percentage of its disk or memory.
+    /// No move of slots may leave a node of its target shard above this percentage of its memory limit or its disk.
     pub max_fill_percent: u32,
 }
 
@@ -143,9 +143,12 @@ pub struct ClusterSettings {
     /// How long automatic balancing leaves a moved slot alone, in milliseconds. Overrides
     /// [`ShardsOptions::move_cool_down_ms`].
     pub move_cool_down_ms: Option<u64>,
-    /// The percentage of disk or memory use above which a shard gets no further slots. Overrides
+    /// The percentage of its memory limit or disk above which no move may leave a node. Overrides
     /// [`ShardsOptions::max_fill_percent`].
     pub max_fill_percent: Option<u32>,
+    /// Whether the cluster is a cache, so that slots may move to a node that has to evict keys for them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_evictions: bool,
     /// Slots that rebalancing never moves.
     pub excluded_slots: SlotSet,
     /// The site that a failover prefers among replicas with the same data.

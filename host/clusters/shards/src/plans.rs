@@ -1,5 +1,6 @@
 //! Rebalancing plans: the slots that a policy wants to move, whether Portolan accepts each move, and the result.
 
+mod assess;
 mod check;
 mod snapshot;
 mod view;
@@ -14,14 +15,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub(crate) use self::assess::Assessor;
 pub(crate) use self::check::MoveChecks;
 pub(crate) use self::snapshot::{LoadSample, SnapshotInputs, snapshot};
 pub use self::view::{Explanation, PlanView};
-use crate::migration::{JobState, Migrations};
+use crate::migration::{Amount, Job, JobState, Migrations, Terms};
 use crate::model::Cluster;
 
 /// How many rebalancing plans are kept for a cluster.
-const KEPT: usize = 50;
+pub(crate) const KEPT_PLANS: usize = 50;
 
 /// One move of slots to another shard, as part of a rebalancing plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -41,8 +43,11 @@ pub struct PlannedMove {
     /// By how much moving the slots lowers the cluster's score, which measures the distance from the balancing policy's
     /// goal.
     pub expected_gain: f64,
-    /// The estimated amount of data, if known.
+    /// The size of the slots' keys, as Portolan has measured it. For a move that was not measured, the policy's estimate.
     pub estimated_bytes: Option<u64>,
+    /// The number of keys in the slots, if they were measured. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u64>,
     /// Why Portolan refuses this slot move, which the balancing policy has proposed. Absent if the move is accepted.
     pub refused: Option<Message>,
     /// The id of the migration that carries out the move.
@@ -91,6 +96,26 @@ pub struct Plan {
     pub nothing_to_do: Vec<Message>,
     /// The slot moves that the balancing policy has considered and rejected.
     pub rejected: Vec<RejectedMove>,
+    /// The terms of the plan's migrations. This and the following fields are stored from feature level 5.
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// Whether the cluster's schedule has made the plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scheduled: bool,
+    /// What clients will notice of the moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Message>,
+}
+
+impl PlannedMove {
+    /// What the slots held when the move was measured.
+    pub(crate) fn size(&self) -> Option<Amount> {
+        Some(Amount {
+            slots: self.slots.count().into(),
+            keys: self.keys?,
+            bytes: self.estimated_bytes?,
+        })
+    }
 }
 
 /// The state of a rebalancing plan.
@@ -107,8 +132,23 @@ pub enum PlanState {
     Applying,
     /// All slot moves of the rebalancing plan are done.
     Done,
-    /// Some slot moves of the rebalancing plan have failed or were cancelled.
+    /// Some slot moves of the rebalancing plan have failed, and no other is left. The plan can be resumed.
     Failed,
+    /// The plan will be paused once the slots in transit have arrived.
+    Pausing,
+    /// No slot moves until the plan is resumed.
+    Paused,
+    /// The plan will be cancelled once the slots in transit have arrived.
+    Cancelling,
+    /// Some slot moves of the plan were cancelled. Slots that had moved stay where they are.
+    Cancelled,
+}
+
+impl std::fmt::Display for PlanState {
+    /// Writes the state as in JSON, such as `nothing-to-do`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(f)
+    }
 }
 
 impl Plan {
@@ -132,6 +172,7 @@ impl Plan {
                 text: proposed.text,
                 expected_gain: proposed.expected_gain,
                 estimated_bytes: proposed.estimated_bytes,
+                keys: None,
                 refused: None,
                 migration: None,
             })
@@ -163,7 +204,27 @@ impl Plan {
             score_after: plan.score_after,
             nothing_to_do: plan.nothing_to_do.into_iter().map(Message::verbatim).collect(),
             rejected: rejected.collect(),
+            terms: request.terms.clone(),
+            is_scheduled: request.is_scheduled,
+            warnings: vec![],
         }
+    }
+
+    /// The plan without the fields of feature level 5.
+    pub(crate) fn below_level_5(mut self) -> Self {
+        self.moves.iter_mut().for_each(|it| it.keys = None);
+        Self { is_scheduled: false, warnings: vec![], ..self }
+    }
+
+    /// The ids of the migrations that carry out the plan.
+    pub(crate) fn migrations(&self) -> Vec<u64> {
+        self.moves.iter().filter_map(|planned| planned.migration).collect()
+    }
+
+    /// The plan's migrations. One that is no longer in the queue ended long ago.
+    pub(crate) fn jobs<'a>(&self, queue: &'a Migrations) -> Vec<&'a Job> {
+        let ids = self.migrations();
+        queue.jobs.iter().filter(|job| ids.contains(&job.id)).collect()
     }
 
     /// The proposed slot moves that Portolan has not refused.
@@ -180,19 +241,26 @@ impl Plan {
                 Some(_) => PlanState::Proposed,
             };
         }
-        let ids = self.moves.iter().filter_map(|planned| planned.migration);
-        // A migration that is no longer in the queue ended long ago.
-        let states: Vec<JobState> = ids
-            .filter_map(|id| queue.jobs.iter().find(|job| job.id == id))
-            .map(|job| job.state)
-            .collect();
-        let failed = |state: &JobState| matches!(state, JobState::Failed | JobState::Cancelled);
-        if states.iter().any(|state| !state.is_over() && !failed(state)) {
-            PlanState::Applying
-        } else if states.iter().any(failed) {
-            PlanState::Failed
-        } else {
-            PlanState::Done
+        let jobs = self.jobs(queue);
+        let by_precedence = [
+            (JobState::Cancelling, PlanState::Cancelling),
+            (JobState::Pausing, PlanState::Pausing),
+            (JobState::Starting, PlanState::Applying),
+            (JobState::Running, PlanState::Applying),
+            (JobState::Queued, PlanState::Applying),
+            (JobState::Paused, PlanState::Paused),
+            (JobState::Failed, PlanState::Failed),
+            (JobState::Cancelled, PlanState::Cancelled),
+        ];
+        match by_precedence
+            .into_iter()
+            .find(|(state, _)| jobs.iter().any(|job| job.state == *state))
+        {
+            Some((_, state)) => state,
+            None if queue.dropped.get(&self.id).is_some_and(|it| it.has_cancelled) => {
+                PlanState::Cancelled
+            }
+            None => PlanState::Done,
         }
     }
 }
@@ -208,6 +276,9 @@ pub struct PlanRequest {
     pub trigger: policy::Trigger,
     /// The limits on how much the rebalancing plan may move between shards.
     pub budget: policy::Budget,
+    pub terms: Terms,
+    /// Whether the cluster's schedule asks, so that nobody reviews the plan.
+    pub is_scheduled: bool,
 }
 
 /// A cluster's last rebalancing plans, oldest first.
@@ -224,12 +295,16 @@ impl Document for Plans {}
 
 impl Plans {
     /// Adds a rebalancing plan and returns it with its id.
-    pub(crate) fn add(&mut self, mut plan: Plan) -> Plan {
+    pub(crate) fn add(&mut self, mut plan: Plan, queue: &Migrations) -> Plan {
         plan.id = self.next;
         self.next += 1;
         self.entries.push_back(plan.clone());
-        while self.entries.len() > KEPT {
-            self.entries.pop_front();
+        // A plan whose migrations are not over stays, so that it can still be paused and cancelled.
+        let is_over = |it: &Plan| it.jobs(queue).iter().all(|job| job.state.is_over());
+        if let Some(oldest) =
+            self.entries.iter().position(is_over).filter(|_| self.entries.len() > KEPT_PLANS)
+        {
+            self.entries.remove(oldest);
         }
         plan
     }
@@ -255,6 +330,7 @@ mod tests {
             text: "for a test".into(),
             expected_gain: 1.0,
             estimated_bytes: None,
+            keys: None,
             refused: refused.map(Message::verbatim),
             migration: None,
         }
@@ -274,6 +350,9 @@ mod tests {
             score_after: 0.0,
             nothing_to_do: vec![],
             rejected: vec![],
+            terms: Terms::default(),
+            is_scheduled: false,
+            warnings: vec![],
         }
     }
 
@@ -297,9 +376,24 @@ mod tests {
         assert_eq!(good.state(&cluster, &queue), PlanState::Applying);
         queue.get_mut(0).unwrap().enter(JobState::Done);
         assert_eq!(good.state(&cluster, &queue), PlanState::Applying);
-        queue.get_mut(1).unwrap().enter(JobState::Cancelled);
-        assert_eq!(good.state(&cluster, &queue), PlanState::Failed);
-        queue.get_mut(1).unwrap().enter(JobState::Done);
-        assert_eq!(good.state(&cluster, &queue), PlanState::Done);
+        for (job, plan) in [
+            (JobState::Pausing, PlanState::Pausing),
+            (JobState::Paused, PlanState::Paused),
+            (JobState::Failed, PlanState::Failed),
+            (JobState::Done, PlanState::Done),
+            (JobState::Cancelling, PlanState::Cancelling),
+            (JobState::Cancelled, PlanState::Cancelled),
+        ] {
+            queue.get_mut(1).unwrap().enter(job);
+            assert_eq!(good.state(&cluster, &queue), plan);
+        }
+
+        queue.get_mut(1).unwrap().plan = Some(good.id);
+        for _ in 0..200 {
+            let later = queue.add("9".parse().unwrap(), 1, false);
+            queue.get_mut(later).unwrap().enter(JobState::Done);
+        }
+        assert!(good.jobs(&queue).is_empty());
+        assert_eq!(good.state(&cluster, &queue), PlanState::Cancelled);
     }
 }

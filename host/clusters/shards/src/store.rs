@@ -14,7 +14,7 @@ use crate::events::NewEvent;
 use crate::group::Group;
 use crate::keys;
 use crate::metrics::ClusterMetrics;
-use crate::migration::{Job, Migrations};
+use crate::migration::{Job, Migrations, Terms};
 use crate::model::{Cluster, Namespace};
 use crate::names::{ClusterRef, Name};
 use crate::service::parse_cluster;
@@ -49,6 +49,28 @@ impl ClusterStore {
     /// and whether Portolan manages or only watches a cluster.
     pub(crate) fn is_at_level_4(&self) -> bool {
         self.group.supports(Feature::NodeIdentity)
+    }
+
+    /// Whether all members support [`Feature::MigrationSteps`].
+    pub(crate) fn has_steps(&self) -> bool {
+        self.group.supports(Feature::MigrationSteps)
+    }
+
+    /// Fails if the terms of a migration are invalid, or cannot be stored yet.
+    pub(crate) fn check_terms(&self, terms: &Terms) -> Result<(), ShardsError> {
+        terms.check()?;
+        self.check_steps_if(*terms != Terms::default())
+    }
+
+    /// Fails if a request `needs` [`Feature::MigrationSteps`] and some member lacks it.
+    pub(crate) fn check_steps_if(&self, needs: bool) -> Result<(), ShardsError> {
+        match needs && !self.has_steps() {
+            true => Err(ShardsError::Conflict(message!(
+                "cluster-migration-terms-need-upgrade",
+                "rate limits, accepted risks and accepted evictions need all members to be upgraded"
+            ))),
+            false => Ok(()),
+        }
     }
 
     /// Fails unless all members support [`Feature::ReplicaSets`], so that the fields which it adds may be stored.
@@ -176,7 +198,7 @@ impl ClusterStore {
 
     /// The running migrations of a cluster, from this member's copy of the store.
     pub(crate) async fn under_way(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
-        self.jobs(cluster_ref).await.into_iter().filter(|job| job.state.is_under_way()).collect()
+        self.jobs(cluster_ref).await.into_iter().filter(Job::is_running).collect()
     }
 
     /// All migrations of a cluster, from this member's copy of the store.

@@ -287,7 +287,7 @@ impl ClusterView {
             warnings: vec![],
         };
         if let Some(job) = moving
-            && let (Some(from), Some(to)) = (cluster.owner(job.slots), cluster.index_of(job.target))
+            && let Some((from, to)) = job.ends(cluster)
         {
             let slots = MovingSlots(Some(job.slots));
             view.shards[from].migrating_slot = slots;

@@ -110,7 +110,14 @@ fn slots() -> Vec<Route> {
             .example(json!({"policy": "even-slots", "dry_run": true, "max_slots": 16})),
         in_cluster("/plans").get(shards::plans, "List plans"),
         in_cluster("/plans/{id}").get(shards::plan, "Get a plan"),
-        in_cluster("/plans/{id}/apply").post(shards::apply, "Apply a plan"),
+        in_cluster("/plans/{id}/apply")
+            .post(shards::apply, "Apply a plan")
+            .example(json!({"max_bytes_per_s": 10_485_760})),
+        in_cluster("/plans/{id}/pause").post(shards::pause_plan, "Pause a slot plan"),
+        in_cluster("/plans/{id}/resume")
+            .post(shards::resume_plan, "Resume a slot plan")
+            .example(json!({"max_bytes_per_s": 10_485_760})),
+        in_cluster("/plans/{id}/cancel").post(shards::cancel_plan, "Cancel a slot plan"),
         in_cluster("/plans/{id}/explain")
             .get(shards::explain, "Explain a plan")
             .also(|it| it.fails(&[409])),

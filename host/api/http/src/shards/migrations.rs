@@ -5,7 +5,7 @@ use portolan_api_types::clusters::{
     AllMigrations, MigrateBody, NumberOrText, OneMigration, Queued,
 };
 use portolan_engine::parse_ranges;
-use portolan_shards::{JobAction, MigrationRequest};
+use portolan_shards::{JobAction, MigrationRequest, Terms};
 use portolan_types::{ToMessage as _, message};
 
 use super::envelope::{Body, Data, Shared, as_400, data};
@@ -29,11 +29,11 @@ pub(crate) async fn migrate(
         target: body.target,
         slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
         force: body.force,
+        terms: Terms { accept: body.accept, max_bytes_per_s: body.max_bytes_per_s },
     };
-    let migrations =
+    let queued =
         state.shards.migrator.migrate_slots(&namespace, &cluster, &ranges, request).await?;
-    let data = "ok".into();
-    Ok(Json(Queued { data, migrations }))
+    Ok(Json(Queued { data: "ok".into(), migrations: queued.ids, warnings: queued.warnings }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/migrations`

@@ -2,11 +2,11 @@
 
 use axum::extract::State;
 use portolan_api_types::clusters::{
-    AllPlans, Automation, Explained, MAX_MOVES, OnePlan, Planned, RebalanceBody,
+    AllPlans, Automation, Explained, MAX_MOVES, OnePlan, PlanRate, Planned, RebalanceBody,
 };
-use portolan_shards::{Automatic, Budget, PlanRequest, PlanView};
+use portolan_shards::{Automatic, Budget, JobAction, PlanRequest, PlanView, Terms};
 
-use super::envelope::{Body, Data, Shared, data, done};
+use super::envelope::{Body, Data, OptionalBody, Shared, data, done};
 use crate::ApiError;
 use crate::json::Json;
 use crate::params::Names;
@@ -33,6 +33,8 @@ pub(crate) async fn rebalance(
             max_slots: body.max_slots,
             max_bytes: body.max_bytes,
         },
+        terms: Terms { accept: body.accept, max_bytes_per_s: body.max_bytes_per_s },
+        is_scheduled: false,
     };
     let plan =
         state.shards.balancer.rebalance(&namespace, &cluster, request, !body.dry_run).await?;
@@ -61,9 +63,47 @@ pub(crate) async fn plan(
 pub(crate) async fn apply(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
+    OptionalBody(rate): OptionalBody<PlanRate>,
 ) -> Result<Json<Planned>, ApiError> {
-    let plan = state.shards.balancer.apply_plan(&namespace, &cluster, id).await?;
+    let plan =
+        state.shards.balancer.apply_plan(&namespace, &cluster, id, rate.max_bytes_per_s).await?;
     Ok(Json(planned(plan)))
+}
+
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/pause`: lets no further step start.
+pub(crate) async fn pause_plan(
+    State(state): Shared,
+    Names((namespace, cluster, id)): Names<(String, String, u64)>,
+) -> Result<Json<Planned>, ApiError> {
+    let changed =
+        state.shards.balancer.change_plan(&namespace, &cluster, id, JobAction::Pause, None);
+    Ok(Json(planned(changed.await?)))
+}
+
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/resume`: goes on after a pause or a failure.
+pub(crate) async fn resume_plan(
+    State(state): Shared,
+    Names((namespace, cluster, id)): Names<(String, String, u64)>,
+    OptionalBody(rate): OptionalBody<PlanRate>,
+) -> Result<Json<Planned>, ApiError> {
+    let changed = state.shards.balancer.change_plan(
+        &namespace,
+        &cluster,
+        id,
+        JobAction::Resume,
+        rate.max_bytes_per_s,
+    );
+    Ok(Json(planned(changed.await?)))
+}
+
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/cancel`: gives up the slots that have not moved.
+pub(crate) async fn cancel_plan(
+    State(state): Shared,
+    Names((namespace, cluster, id)): Names<(String, String, u64)>,
+) -> Result<Json<Planned>, ApiError> {
+    let changed =
+        state.shards.balancer.change_plan(&namespace, &cluster, id, JobAction::Cancel, None);
+    Ok(Json(planned(changed.await?)))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/explain`

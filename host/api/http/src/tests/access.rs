@@ -239,6 +239,9 @@ DELETE …/automatic                                            operator admin
 GET    …/plans                                                reader operator admin
 GET    …/plans/{id}                                           reader operator admin
 POST   …/plans/{id}/apply                                     operator admin
+POST   …/plans/{id}/pause                                     operator admin
+POST   …/plans/{id}/resume                                    operator admin
+POST   …/plans/{id}/cancel                                    operator admin
 GET    …/plans/{id}/explain                                   reader operator admin
 GET    …/nodes/{id}                                           reader operator admin
 PATCH  …/nodes/{id}                                           operator admin

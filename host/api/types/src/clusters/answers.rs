@@ -6,6 +6,7 @@ use portolan_shards::{
     Automatic, ClusterSettings, ClusterView, Event, Explanation, JobView, NodeDetails, NodeView,
     PlanView, PushReport, ShardTraits, ShardView, ShardsOptions,
 };
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +63,9 @@ pub struct Queued {
     pub data: String,
     /// The ids of the migrations that move the slots.
     pub migrations: Vec<u64>,
+    /// What clients will notice of the migrations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Message>,
 }
 
 /// A rebalancing plan that was proposed or applied.

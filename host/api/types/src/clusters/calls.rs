@@ -235,9 +235,10 @@ pub fn plan(cluster: &ClusterRef, id: u64) -> Call<Envelope<OnePlan>> {
     call(Method::GET, cluster, format!("/plans/{id}"))
 }
 
-/// Queues the slot moves of a rebalancing plan as migrations.
-pub fn apply_plan(cluster: &ClusterRef, id: u64) -> Call<Planned> {
-    call(Method::POST, cluster, format!("/plans/{id}/apply"))
+/// Acts on a rebalancing plan; `action` is `apply`, `pause`, `resume` or `cancel`.
+pub fn change_plan(cluster: &ClusterRef, id: u64, action: &str, rate: &PlanRate) -> Call<Planned> {
+    let call = call(Method::POST, cluster, format!("/plans/{id}/{action}"));
+    if rate.max_bytes_per_s.is_some() { call.with(rate) } else { call }
 }
 
 /// Reads why a rebalancing plan proposes its slot moves.

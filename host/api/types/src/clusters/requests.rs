@@ -2,11 +2,13 @@
 //!
 //! A daemon refuses unknown fields, so a client omits the fields added after release 0.1.0 unless they are set.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Not;
 
 use portolan_engine::{ClusterMode, EngineKind, Role};
-use portolan_shards::{ImportRequest, NewNodes, Placement, SentinelSource, TlsSettings, Trigger};
+use portolan_shards::{
+    ImportRequest, NewNodes, Placement, Risk, SentinelSource, TlsSettings, Trigger,
+};
 use portolan_types::mode::Mode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -278,6 +280,12 @@ pub struct MigrateBody {
     #[serde(default, skip_serializing_if = "Not::not")]
     #[schemars(!skip_serializing_if)]
     pub force: bool,
+    /// The risks that are accepted for these slots.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub accept: BTreeSet<Risk>,
+    /// The average rate that pauses between the steps keep to, in bytes per second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes_per_s: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -328,6 +336,21 @@ pub struct RebalanceBody {
     pub max_moves: u32,
     pub max_slots: u32,
     pub max_bytes: Option<u64>,
+    /// The risks that are accepted for these slots.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub accept: BTreeSet<Risk>,
+    /// The average rate that pauses between the steps keep to, in bytes per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_bytes_per_s: Option<u64>,
+}
+
+/// The optional body of a request that starts or resumes a rebalancing plan.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct PlanRate {
+    /// Replaces the plan's rate limit, in bytes per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_bytes_per_s: Option<u64>,
 }
 
 impl Default for RebalanceBody {
@@ -340,6 +363,8 @@ impl Default for RebalanceBody {
             max_moves: MAX_MOVES,
             max_slots: portolan_engine::SLOTS.into(),
             max_bytes: None,
+            accept: BTreeSet::new(),
+            max_bytes_per_s: None,
         }
     }
 }

@@ -5,7 +5,7 @@ use portolan_api_types::clusters as api;
 use portolan_shards::{Automatic, ClusterRef, Hours};
 use serde_json::Value;
 
-use super::budget::Budget;
+use super::budget::{Budget, Rate};
 use super::output::{done, show_any};
 use crate::outline::outline;
 use crate::settings::{schema_of, typed_settings};
@@ -73,6 +73,8 @@ pub struct Balancing {
     hours: Option<Hours>,
     #[command(flatten)]
     budget: Budget,
+    #[command(flatten)]
+    rate: Rate,
 }
 
 impl Balancing {
@@ -85,6 +87,7 @@ impl Balancing {
             max_moves: self.budget.max_moves.unwrap_or(usual.max_moves),
             max_slots: self.budget.max_slots.unwrap_or(usual.max_slots),
             max_bytes: self.budget.max_bytes,
+            max_bytes_per_s: self.rate.max_bytes_per_s,
             ..usual
         }
     }
@@ -163,10 +166,11 @@ mod tests {
         let usual: Automatic = serde_json::from_value(json!({"policy": "even-slots"})).unwrap();
         assert_eq!(sent("automatic a/b on --policy even-slots"), json!(usual));
         let all = "automatic a/b on --policy p --setting x=3 --setting y=z --interval-s 60 \
-                   --hours 22-6 --max-moves 1 --max-slots 2 --max-bytes 3";
+                   --hours 22-6 --max-moves 1 --max-slots 2 --max-bytes 3 --rate 2KiB/s";
         let body = json!({
             "policy": "p", "settings": {"x": 3, "y": "z"}, "interval_s": 60,
-            "hours": {"from": 22, "to": 6}, "max_moves": 1, "max_slots": 2, "max_bytes": 3
+            "hours": {"from": 22, "to": 6}, "max_moves": 1, "max_slots": 2, "max_bytes": 3,
+            "max_bytes_per_s": 2048
         });
         assert_eq!(sent(all), body);
     }

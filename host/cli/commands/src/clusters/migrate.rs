@@ -6,8 +6,9 @@ use portolan_engine::{SlotRange, parse_ranges};
 use portolan_shards::{ClusterRef, JobView};
 use serde_json::{Value, json};
 
+use super::budget::{Consent, Rate};
 use super::listing::{ClusterFilter, each, print_all};
-use super::output::{print, show};
+use super::output::{print, show, warn};
 use super::progress::{self, slots_done};
 use crate::table::{decimal, or_empty, table, time, word};
 use crate::{ClientError, Run, Session, resource};
@@ -18,6 +19,11 @@ use crate::{ClientError, Run, Session, resource};
 pub struct Migrate {
     #[command(flatten)]
     start: Option<Start>,
+    // Clap never fills an optional group that has groups of its own, so these two cannot be part of `Start`.
+    #[command(flatten)]
+    rate: Rate,
+    #[command(flatten)]
+    consent: Consent,
     // Earlier releases had the subcommands of `portolan migration` here, so they stay as hidden aliases.
     #[command(subcommand)]
     command: Option<MigrationCommand>,
@@ -52,9 +58,9 @@ pub enum MigrationCommand {
     List(ClusterFilter),
     /// Show a migration in full
     Show(MigrationRef),
-    /// Cancel a migration; slots that have already moved stay in their new shard
+    /// Cancel a migration, and its plan if it is the current one; slots that have moved stay in their new shard
     Cancel(MigrationRef),
-    /// Pause a migration that has not started or, if the nodes support it, a running one
+    /// Pause a migration after its current step, and its plan if it is the current one
     Pause(MigrationRef),
     /// Resume a migration that is paused or has failed
     Resume(MigrationRef),
@@ -86,7 +92,7 @@ impl Run for Migrate {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match (self.command, self.start) {
             (Some(command), None) => command.run(session).await,
-            (None, Some(start)) => start.run(session).await,
+            (None, Some(start)) => start.run(session, self.rate, self.consent).await,
             _ => Err(ClientError::Usage(
                 "name a cluster, its slots and the target shard: see `portolan migrate --help`"
                     .into(),
@@ -111,18 +117,21 @@ impl Run for MigrationCommand {
     }
 }
 
-impl Run for Start {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
+impl Start {
+    async fn run(self, session: &Session, rate: Rate, consent: Consent) -> Result<(), ClientError> {
         let body = MigrateBody {
             target: self.to,
             slot: NumberOrText::Text(self.slots.0),
             slot_only: BoolOrText::Bool(self.slot_only),
             slot_only_of_kvctl: BoolOrText::default(),
             force: self.force,
+            accept: consent.accept.into_iter().collect(),
+            max_bytes_per_s: rate.max_bytes_per_s,
         };
         let reply = session.api.call(api::migrate(&self.cluster, &body)).await?;
         let ids = reply.read()?.migrations;
         if self.wait {
+            warn(session, reply.json());
             return progress::wait(session, &self.cluster, &ids).await;
         }
         let ids: Vec<String> = ids.iter().map(u64::to_string).collect();

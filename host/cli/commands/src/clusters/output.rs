@@ -50,12 +50,21 @@ pub(super) fn print<A: DeserializeOwned>(
     reply: &Reply<A>,
     text: impl FnOnce(&Reply<A>) -> Result<String, ClientError>,
 ) -> Result<(), ClientError> {
-    for warning in warnings(reply.json()) {
-        session.note(&format!("warning: {warning}"));
-    }
+    warn(session, reply.json());
     match session.json() {
         true => session.show_json(&for_programs(reply.json())),
         false => session.print_text(for_people(reply, text)?),
+    }
+}
+
+/// Prints the warnings in an answer.
+pub(super) fn warn(session: &Session, answer: &Value) {
+    let of_migrations =
+        answer["warnings"].as_array().filter(|_| answer.get("migrations").is_some());
+    let of_migrations =
+        of_migrations.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned);
+    for warning in warnings(answer).into_iter().chain(of_migrations) {
+        session.note(&format!("warning: {warning}"));
     }
 }
 

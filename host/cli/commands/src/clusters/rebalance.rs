@@ -5,7 +5,7 @@ use portolan_api_types::clusters::{self as api, PlanTrigger, RebalanceBody};
 use portolan_shards::ClusterRef;
 use serde_json::{Map, Value};
 
-use super::budget::Budget;
+use super::budget::{Budget, Consent, Rate};
 use super::output::print;
 use super::plan::{apply, plan_text};
 use super::words::one_of;
@@ -37,6 +37,10 @@ pub struct Rebalance {
     trigger: Option<PlanTrigger>,
     #[command(flatten)]
     budget: Budget,
+    #[command(flatten)]
+    rate: Rate,
+    #[command(flatten)]
+    consent: Consent,
     /// Apply the plan, instead of only showing it
     #[arg(long)]
     apply: bool,
@@ -58,6 +62,8 @@ impl Run for Rebalance {
             max_moves: self.budget.max_moves.unwrap_or(usual.max_moves),
             max_slots: self.budget.max_slots.unwrap_or(usual.max_slots),
             max_bytes: self.budget.max_bytes,
+            accept: self.consent.accept.into_iter().collect(),
+            max_bytes_per_s: self.rate.max_bytes_per_s,
         };
         let call = api::rebalance(cluster, &body);
         if self.apply {

@@ -16,7 +16,7 @@ use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
 /// The setting names that `--default` accepts.
-const NAMES: [&str; 14] = [
+const NAMES: [&str; 15] = [
     "probe_interval_ms",
     "probe_timeout_ms",
     "failover_after",
@@ -25,6 +25,7 @@ const NAMES: [&str; 14] = [
     "failover_max_lag",
     "move_cool_down_ms",
     "max_fill_percent",
+    "accept_evictions",
     "excluded_slots",
     "home_site",
     "sentinel_name",
@@ -69,10 +70,14 @@ pub struct Changes {
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     move_cool_down_ms: Option<u64>,
-    /// Move no slots to a shard whose master is fuller than this percentage
+    /// Let no move of slots leave a node above this percentage of its memory limit or its disk
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     max_fill_percent: Option<u32>,
+    /// Whether the cluster is a cache, so that slots may move to a node that has to evict keys for them
+    #[arg(long, action = ArgAction::Set, value_name = "true|false", hide_possible_values = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    accept_evictions: Option<bool>,
     /// Slots that no plan moves, such as 0-99,200; none clears the list
     #[arg(long = "exclude-slots", value_name = "RANGES|none", value_parser = excluded)]
     #[serde(skip_serializing_if = "Option::is_none")]

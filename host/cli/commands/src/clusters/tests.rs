@@ -75,6 +75,8 @@ fn a_request_has_no_field_that_the_first_release_refuses_unless_it_is_set() {
             slot_only: Default::default(),
             slot_only_of_kvctl: Default::default(),
             force,
+            accept: Default::default(),
+            max_bytes_per_s: None,
         };
         api::migrate(&cluster, &body)
     };

@@ -1,9 +1,17 @@
 //! Slot migrations in Kvrocks, as their source and target nodes report them.
 
+use redis::{Pipeline, Value};
+
+use super::topology::set_nodes_by_force;
 use super::{Kvrocks, text};
+use crate::clients::disconnect;
+use crate::contents::Method;
+use crate::engine::Engine as _;
 use crate::keyslot::key_in;
+use crate::link::command;
 use crate::migration::{Arrival, Started, Transfer};
 use crate::node::{NodeAccess, NodeError};
+use crate::settings::{MIGRATE_TYPE, set};
 use crate::slots::SlotRange;
 
 /// Part of the error of a source that is already running a migration.
@@ -13,9 +21,60 @@ const BUSY: &str = "already a migrating job";
 const MIGRATED: &str = "which has been migrated";
 /// Text that identifies the Kvrocks error for a write to a slot that the node has earlier migrated to another node.
 const WRITE_FORBIDDEN: &str = "write forbidden phase";
+/// The value of `migrate-type` with which Kvrocks sends its stored entries as they are.
+const RAW: &str = "raw-key-value";
+/// The command by which a target receives such entries. Without it, the source silently falls back to commands.
+const RECEIVE_RAW: &str = "applybatch";
 
 impl Kvrocks {
+    /// Implements [`Engine::method`](crate::Engine::method).
+    pub(super) async fn choose_method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+        let known = command(&["COMMAND", "INFO", RECEIVE_RAW]);
+        let (setting, known) = tokio::try_join!(
+            self.links.setting(&transfer.source, MIGRATE_TYPE.0),
+            self.links.ask::<Vec<Option<Value>>>(&transfer.target, &known),
+        )?;
+        Ok(match setting.as_deref().filter(|_| known.iter().any(Option::is_some)) {
+            Some(RAW) => Method::Native,
+            Some(_) => Method::NativeOnceSet,
+            None => Method::Commands,
+        })
+    }
+
+    /// Closes the connection on which the target receives the keys. Both ends then give the migration up.
+    pub(super) async fn cut_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        let cut = disconnect(&self.links, &transfer.target, |it| {
+            it.field("cmd").eq_ignore_ascii_case(RECEIVE_RAW)
+        });
+        cut.await.map(drop)
+    }
+
+    /// Implements [`EngineCommands::keep_sent_keys`](crate::EngineCommands::keep_sent_keys). A source deletes the keys
+    /// that it has sent when its next topology names another owner, and any topology makes it forget that it has sent
+    /// them. So it gets its present topology first. The transaction keeps clients from reading in between.
+    pub(super) async fn disown_without_deleting(
+        &self,
+        transfer: &Transfer,
+    ) -> Result<(), NodeError> {
+        let Some(mut topology) = self.topology(&transfer.source).await? else {
+            return Ok(());
+        };
+        let mut commands = Pipeline::new();
+        commands.atomic().add_command(set_nodes_by_force(&topology));
+        for member in &mut topology.members {
+            match member.id == transfer.target_id {
+                true => member.slots.insert(transfer.slots),
+                false => member.slots.remove(transfer.slots),
+            }
+        }
+        commands.add_command(set_nodes_by_force(&topology));
+        self.links.ask_all::<Value>(&transfer.source, &commands).await.map(drop)
+    }
+
     pub(super) async fn begin(&self, transfer: &Transfer) -> Result<Started, NodeError> {
+        if self.choose_method(transfer).await? == Method::NativeOnceSet {
+            self.links.run(&transfer.source, [set(MIGRATE_TYPE.0, RAW)]).await?;
+        }
         let slots = transfer.slots.to_string();
         let to = transfer.target_id.as_str();
         let words = ["CLUSTERX", "MIGRATE", &slots, to, "async"];
@@ -70,6 +129,6 @@ impl Kvrocks {
     }
 
     async fn number(&self, node: &NodeAccess, words: &[&str]) -> Result<i64, NodeError> {
-        self.links.ask(node, &super::command(words)).await
+        self.links.ask(node, &command(words)).await
     }
 }

@@ -101,8 +101,7 @@ impl Kvrocks {
         Ok(probe)
     }
 
-    /// Sends a trial write to a master, and returns the reason if it is refused. The write is a `PUBLISH`, which goes
-    /// through the log like any write but leaves no key.
+    /// Sends a trial write to a master, and returns the reason if it is refused.
     async fn try_write(
         &self,
         node: &NodeAccess,
@@ -118,13 +117,17 @@ impl Kvrocks {
                 return Ok(None);
             }
         }
-        let write = command(&["PUBLISH", "__portolan__:probe", ""]);
-        match self.links.ask::<redis::Value>(node, &write).await {
+        match self.links.ask::<redis::Value>(node, &harmless_write()).await {
             Ok(_) => Ok(None),
             Err(NodeError::Refused(reason)) => Ok(Some(reason)),
             Err(error) => Err(error),
         }
     }
+}
+
+/// A `PUBLISH`, which goes through the log like any write but leaves no key.
+pub(super) fn harmless_write() -> redis::Cmd {
+    command(&["PUBLISH", "__portolan__:probe", ""])
 }
 
 /// The reason why a node has no room for more data, or `None` if it has room.

@@ -12,10 +12,18 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The longest answer, in MiB. Once parsed, an answer can take sixteen times as much memory.
 const MAX_ANSWER: usize = 16;
-/// The size limit for an answer, in MiB, on a connection that has sent a command which returns stored values (`DUMP` or
-/// `POLLUPDATES`).
+/// The size limit for an answer, in MiB, on a connection that has sent a command which returns stored data.
 const MAX_VALUES: usize = 2_048;
-const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
+const OF_VALUES: [&[u8]; 8] = [
+    b"DUMP",
+    b"POLLUPDATES",
+    b"GETKEYSINSLOT",
+    b"HSCAN",
+    b"SSCAN",
+    b"ZRANGE",
+    b"LRANGE",
+    b"XRANGE",
+];
 
 /// State for limiting the size of a database node's reply. The number counts the bytes received since the last complete
 /// reply. The flag raises the limit. It is set once the connection has sent a command that returns stored data, such as
@@ -25,7 +33,11 @@ pub(super) struct Unanswered(Arc<(AtomicUsize, AtomicBool)>);
 
 impl Unanswered {
     pub(super) fn expect(&self, command: &Cmd) {
-        let name = command.args_iter().next();
+        let mut names = command.args_iter();
+        let name = names
+            .next()
+            .filter(|it| !matches!(it, Arg::Simple(b"CLUSTER")))
+            .or_else(|| names.next());
         if matches!(name, Some(Arg::Simple(name)) if OF_VALUES.contains(&name)) {
             self.0.1.store(true, Ordering::Relaxed);
         }

@@ -47,7 +47,7 @@ impl Redis {
     }
 
     /// Gives a promoted replica the slots that it missed in the failover. Those migrated to its old master shortly
-    /// before. The old master would otherwise keep them and remain a master.
+    /// before. The old master would otherwise keep them, and nobody would serve them while it is down.
     pub(super) async fn claim_late_slots(
         &self,
         node: &NodeAccess,
@@ -55,34 +55,82 @@ impl Redis {
         me: &TopologyNode,
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
-        let is_master =
-            |id: &NodeId| view.get(id).is_some_and(|it| it.role == Role::Master && it.is_there());
+        let is_master = |id: &NodeId| view.get(id).is_some_and(|it| it.role == Role::Master);
         let mut arrived = me.slots.common(&topology.migrated);
         for (slots, _) in topology.imports.iter().filter(|(_, target)| *target == me.id) {
             arrived.insert(*slots);
         }
         let (missing, mut pushed) = (arrived.without(&view.me().slots), Pushed::Unchanged);
-        for old in &topology.members {
-            if missing.is_empty() || old.master.as_ref() != Some(&me.id) || !is_master(&old.id) {
+        for other in &topology.members {
+            if missing.is_empty() || other.id == me.id || !is_master(&other.id) {
                 continue;
             }
             let has_yielded =
                 |it: &GossipView| it.get(&me.id).is_some_and(|it| !it.slots.is_empty());
-            let theirs = self.view_beside(node, old).await.filter(has_yielded);
-            let late = theirs.map(|it| it.me().slots.common(&missing)).unwrap_or_default();
+            let late = if other.master.as_ref() == Some(&me.id) {
+                match self.view_beside(node, other).await {
+                    Some(theirs) if has_yielded(&theirs) => theirs.me().slots.common(&missing),
+                    Some(_) => continue,
+                    None => self.left_with(node, view, &other.id, &missing, topology).await,
+                }
+            } else {
+                self.orphaned_at(node, view, other, &missing).await
+            };
             for slot in late.iter() {
                 // Assign the slot with `SETSLOT IMPORTING` and then `SETSLOT NODE`. That sequence raises the node's
                 // configuration epoch, so that the other nodes accept its claim on the slot.
                 self.links
                     .run(
                         node,
-                        [set_slot(slot, "IMPORTING", &old.id), set_slot(slot, "NODE", &me.id)],
+                        [set_slot(slot, "IMPORTING", &other.id), set_slot(slot, "NODE", &me.id)],
                     )
                     .await?;
                 pushed = Pushed::Changed;
             }
         }
         Ok(pushed)
+    }
+
+    /// Which of `slots` belong to the silent master `old`. A replica that was cut off from it may still take the source
+    /// of a migration for their owner, so each supposed owner is asked.
+    async fn left_with(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        old: &NodeId,
+        slots: &SlotSet,
+        topology: &Topology,
+    ) -> SlotSet {
+        let of_old =
+            |view: &GossipView| view.get(old).map(|it| it.slots.common(slots)).unwrap_or_default();
+        let mut left = of_old(view);
+        for member in topology.members.iter().filter(|it| it.id != *old) {
+            let supposed =
+                view.get(&member.id).map(|it| it.slots.common(slots)).unwrap_or_default();
+            if !supposed.is_empty()
+                && let Some(theirs) = self.view_beside(node, member).await
+            {
+                of_old(&theirs).common(&supposed).ranges().iter().for_each(|it| left.insert(*it));
+            }
+        }
+        left
+    }
+
+    /// Which of `slots` the node takes `source` to own, while `source` knows no owner for them. It gave them to a master
+    /// that it has forgotten since.
+    async fn orphaned_at(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        source: &TopologyNode,
+        slots: &SlotSet,
+    ) -> SlotSet {
+        let supposed = view.get(&source.id).map(|it| it.slots.common(slots)).unwrap_or_default();
+        if supposed.is_empty() {
+            return supposed;
+        }
+        let theirs = self.view_beside(node, source).await;
+        theirs.map(|it| supposed.without(&it.served())).unwrap_or_default()
     }
 
     /// Reads `CLUSTER NODES` from the database node `member`, logging in with the credentials of `node`. `None` unless

@@ -12,6 +12,7 @@ use portolan_types::{Message, message};
 use redis::{Cmd, Pipeline, Value};
 use tokio::time::Instant;
 
+use super::contents::memory_usage;
 use super::topology::resolve;
 use super::view::GossipView;
 use super::{Redis, databases};
@@ -167,11 +168,7 @@ impl Redis {
         mut keys: Vec<Vec<u8>>,
     ) -> Result<u64, NodeError> {
         let source = &transfer.source;
-        let size = |key: &Vec<u8>| {
-            let mut size = Cmd::new();
-            size.arg("MEMORY").arg("USAGE").arg(key);
-            size
-        };
+        let size = |key: &Vec<u8>| memory_usage(key);
         // A size is `None` for a key that has expired or was deleted meanwhile.
         let sizes: Vec<Option<u64>> =
             match self.links.within(source, database, keys.iter().map(size)).await {

@@ -1,46 +1,23 @@
 //! Moves slots with their keys from one master to another.
 //!
-//! If the source supports atomic migration (`CLUSTER MIGRATESLOTS`, Valkey 9), all slots change their owner at once.
-//! Otherwise they are moved [key by key](super::key_by_key). Three other cases also use that method. The atomic
-//! migration has failed several times, as it does under heavy writes to the slots. Or some keys of a slot have already
-//! moved. Or the replication user may not write at the target.
+//! Where both masters have [atomic migration](super::atomic), all slots change their owner at once. Otherwise they are
+//! moved [key by key](super::key_by_key). Three other cases also use that method. The atomic migration has failed
+//! several times, as it does under heavy writes to the slots. Or some keys of a slot have already moved. Or a user
+//! lacks a right that atomic migration needs.
 
-use std::collections::HashMap;
+use std::time::Duration;
 
-use portolan_types::{Message, message};
-use redis::{Cmd, Value};
+use portolan_types::message;
 use tokio::time::Instant;
 
+use super::atomic::AtomicMigrations;
 use super::key_by_key::SLICE;
 use super::view::GossipView;
 use super::{Redis, databases};
+use crate::contents::Method;
 use crate::migration::{Migration, MigrationState, Started, Stopped, Transfer};
-use crate::names::NodeId;
 use crate::node::NodeError;
-use crate::rehearsal::may_import;
 use crate::slots::{SlotRange, SlotSet};
-
-/// How often the server's own atomic slot migration may fail. After that, Portolan moves the slots key by key.
-const OWN_ATTEMPTS: u32 = 3;
-
-/// Part of the error for a subcommand that the server does not know.
-const UNKNOWN: &str = "unknown subcommand";
-/// A row of `CLUSTER GETSLOTMIGRATIONS`.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct AtomicMigration {
-    is_export: bool,
-    slots: SlotSet,
-    target: Option<NodeId>,
-    state: String,
-    message: Message,
-    bytes_left: Option<u64>,
-}
-
-impl AtomicMigration {
-    fn is_over(&self) -> bool {
-        matches!(self.state.as_str(), "success" | "failed" | "cancelled")
-    }
-}
 
 impl Redis {
     pub(super) async fn start_transfer(&self, transfer: &Transfer) -> Result<Started, NodeError> {
@@ -49,30 +26,29 @@ impl Redis {
         let Some(own) = self.atomic_migrations(transfer).await? else {
             return Ok(Started::Accepted);
         };
-        match own.iter().find(|own| own.is_export && !own.is_over()) {
-            Some(running) if ours(running, transfer) => return Ok(Started::Accepted),
-            Some(_) => return Ok(Started::Busy),
-            None => {}
+        if own.is_running(transfer) {
+            return Ok(Started::Accepted);
+        }
+        if own.is_busy() {
+            return Ok(Started::Busy);
         }
         let open = open_slots(transfer, &source, &target);
         if self.is_under_way(transfer, &open).await? {
             return Ok(Started::Accepted);
         }
         self.close(transfer, &open).await?;
-        self.start_atomic(transfer).await?;
+        self.start_atomic(transfer, &own).await?;
         Ok(Started::Accepted)
     }
 
-    async fn start_atomic(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // Restore the source's `masterauth`, with which it logs in to the target. While the source was a replica,
-        // Portolan may have made that password invalid on purpose, to stop it from replicating.
-        self.restore_password(&transfer.source).await?;
-        let (first, last) = (transfer.slots.first(), transfer.slots.last());
-        let mut command = Cmd::new();
-        command.arg("CLUSTER").arg("MIGRATESLOTS");
-        command.arg("SLOTSRANGE").arg(first).arg(last);
-        command.arg("NODE").arg(transfer.target_id.as_str());
-        self.links.ask::<Value>(&transfer.source, &command).await.map(drop)
+    /// Implements [`Engine::method`](crate::Engine::method).
+    pub(super) async fn choose_method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+        if self.atomic_migrations(transfer).await?.is_some() {
+            return Ok(Method::Native);
+        }
+        let node_timeout = self.links.setting(&transfer.source, "cluster-node-timeout").await?;
+        let node_timeout = node_timeout.and_then(|it| it.parse().ok()).map(Duration::from_millis);
+        Ok(Method::KeyByKey { node_timeout })
     }
 
     /// Refuses a transfer if keys are in a database that the target does not have: they would be lost.
@@ -171,18 +147,16 @@ impl Redis {
         }
         // Move the remaining slots with the server's atomic slot migration. That is possible here, because no slot is
         // in the middle of being moved key by key.
-        self.start_atomic(transfer).await?;
+        self.start_atomic(transfer, &own).await?;
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         Ok(Some(Migration::new(slots, to, MigrationState::Running)))
     }
 
     pub(super) async fn stop_transfer(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        if let Some(own) = self.atomic_migrations(transfer).await? {
-            let mut running = own.iter().filter(|own| !own.is_over());
-            if running.any(|own| ours(own, transfer)) {
-                self.execute(&transfer.source, &["CLUSTER", "CANCELSLOTMIGRATIONS"]).await?;
-                return Ok(Stopped::NotYet);
-            }
+        if let Some(own) = self.atomic_migrations(transfer).await?
+            && self.cancel_atomic(transfer, &own).await?
+        {
+            return Ok(Stopped::NotYet);
         }
         // A slot that is partly moved is completed: some of its keys are already at the target.
         let (source, target) = self.both_views(transfer).await?;
@@ -197,32 +171,10 @@ impl Redis {
         Ok(Stopped::Yes)
     }
 
-    /// The atomic migrations that the source lists; `None` if atomic migration is not possible, or has failed too
-    /// often.
-    async fn atomic_migrations(
-        &self,
-        transfer: &Transfer,
-    ) -> Result<Option<Vec<AtomicMigration>>, NodeError> {
-        if transfer.attempts >= OWN_ATTEMPTS {
-            return Ok(None);
-        }
-        let words = ["CLUSTER", "GETSLOTMIGRATIONS"];
-        match self.ask::<Value>(&transfer.source, &words).await {
-            Ok(answer) => {
-                let own = atomic_migrations(&answer);
-                let is_running = own.iter().any(|it| ours(it, transfer) && !it.is_over());
-                let is_usable = is_running || may_import(&self.links, transfer).await?;
-                Ok(is_usable.then_some(own))
-            }
-            Err(NodeError::Refused(reason)) if reason.to_lowercase().contains(UNKNOWN) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
     async fn poll_atomic(
         &self,
         transfer: &Transfer,
-        own: &[AtomicMigration],
+        own: &AtomicMigrations,
     ) -> Result<Option<Migration>, NodeError> {
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         let source = self.view_of(&transfer.source, &transfer.source_id).await?;
@@ -230,21 +182,23 @@ impl Redis {
         if there.is_some_and(|target| target.slots.contains(slots)) {
             return Ok(Some(Migration::new(slots, to, MigrationState::Succeeded)));
         }
-        // The server lists the newest migration first.
-        let newest = own.iter().find(|own| ours(own, transfer));
-        Ok(newest.map(|own| Migration {
-            bytes_left: own.bytes_left,
-            reason: Some(message!("{state}: {message}", state = own.state, message = own.message)),
-            ..Migration::new(
-                slots,
-                to,
-                match own.state.as_str() {
-                    "failed" | "cancelled" => MigrationState::Failed,
-                    // Report a successful migration as still running until the source's `CLUSTER NODES` shows the new
-                    // owner.
-                    _ => MigrationState::Running,
-                },
-            )
+        let Some(newest) = own.newest(transfer) else {
+            return Ok(None);
+        };
+        // Report a successful migration as still running until the source's `CLUSTER NODES` shows the new owner.
+        let mut state = MigrationState::Running;
+        if newest.has_failed() {
+            self.cancel_atomic(transfer, own).await?;
+            state = MigrationState::Failed;
+        }
+        Ok(Some(Migration {
+            bytes_left: newest.bytes_left,
+            reason: Some(message!(
+                "{state}: {message}",
+                state = newest.state,
+                message = newest.message
+            )),
+            ..Migration::new(slots, to, state)
         }))
     }
 
@@ -277,37 +231,4 @@ fn open_slots(transfer: &Transfer, source: &GossipView, target: &GossipView) -> 
     let open = open.into_iter().flat_map(|slots| slots.ranges());
     let open: SlotSet = open.copied().collect::<Vec<_>>().into();
     open.common(&transfer.slots.into())
-}
-
-fn ours(own: &AtomicMigration, transfer: &Transfer) -> bool {
-    own.is_export
-        && own.slots == SlotSet::from(transfer.slots)
-        && own.target.as_ref() == Some(&transfer.target_id)
-}
-
-/// Reads `CLUSTER GETSLOTMIGRATIONS`: a list of lists of names and values. Entries in another format are left
-/// out.
-fn atomic_migrations(answer: &Value) -> Vec<AtomicMigration> {
-    let Ok(rows) = redis::from_redis_value_ref::<Vec<HashMap<String, Value>>>(answer) else {
-        return vec![];
-    };
-    rows.iter().map(atomic_migration).collect()
-}
-
-fn atomic_migration(row: &HashMap<String, Value>) -> AtomicMigration {
-    let text = |name: &str| -> String {
-        let value = row.get(name);
-        let text = value.and_then(|value| redis::from_redis_value_ref(value).ok());
-        text.unwrap_or_default()
-    };
-    let ranges = text("slot_ranges");
-    let ranges = ranges.split(' ').filter_map(|range| range.parse().ok());
-    AtomicMigration {
-        is_export: text("operation").eq_ignore_ascii_case("export"),
-        slots: ranges.collect::<Vec<SlotRange>>().into(),
-        target: text("target_node").parse().ok(),
-        state: text("state"),
-        message: Message::verbatim(text("message")),
-        bytes_left: text("remaining_repl_size").parse().ok(),
-    }
 }

@@ -40,6 +40,7 @@ impl Redis {
         probe.last_write = self.last_writes.note(&node.addr, &probe);
         probe.is_withholding =
             info.contains("state=wait_bgsave") && self.is_withholding(node).await?;
+        probe.is_sending_copy = !probe.is_withholding && has_replica_without_copy(info);
         let may_be_replica =
             probe.role == Role::Slave || probe.cluster_state == ClusterState::Outside;
         probe.is_held = may_be_replica && !probe.is_linked && self.is_held(node).await?;
@@ -66,6 +67,12 @@ impl Redis {
             answer => answer.map(|()| None),
         }
     }
+}
+
+/// Whether a master lists a replica that is not `online` yet.
+fn has_replica_without_copy(info: &str) -> bool {
+    let replicas = number(info, "connected_slaves").unwrap_or(0);
+    replicas > 0 && info.matches(",state=online").count() < replicas
 }
 
 /// The refusal of a master that has hit a limit set by its operator: `maxmemory` or `min-replicas-to-write`.

@@ -66,6 +66,15 @@ impl Dataset {
         ranges.map(|range| self.of(*range).count()).sum()
     }
 
+    /// The number of keys in each of these slots that has any.
+    pub(super) fn count_by_slot(&self, slots: SlotRange) -> BTreeMap<u16, u64> {
+        let mut counts = BTreeMap::new();
+        for ((slot, _), _) in self.of(slots) {
+            *counts.entry(*slot).or_default() += 1;
+        }
+        counts
+    }
+
     pub(super) fn put(&mut self, key: &str, value: &str) {
         self.record(Mutation::Put((hash_slot(key), key.into()), value.into()), 1);
     }

@@ -13,6 +13,7 @@ use super::network::TwinNetwork;
 use super::node::{Liveness, TwinNode};
 use crate::clusterx::Clusterx;
 use crate::commands::EngineCommands;
+use crate::contents::{Contents, Depth, SlotContents};
 use crate::engine::Engine;
 use crate::forks::LogComparison;
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
@@ -159,6 +160,30 @@ impl Engine for Twin {
             .is_some_and(|it| it.slots == transfer.slots && it.state == MigrationState::Succeeded))
     }
 
+    /// Each key counts as 32 KiB, so that a hundred keys take several steps.
+    async fn contents(
+        &self,
+        node: &NodeAccess,
+        slots: SlotRange,
+        depth: Depth,
+    ) -> Result<Contents, NodeError> {
+        let counts = self.on(node, |node| node.data.count_by_slot(slots)).await?;
+        let (mut contents, mut sum) = (Contents::default(), 0);
+        for (slot, keys) in counts {
+            if depth.is_reached_by(sum, sum << 15) {
+                return Ok(Contents { left_from: Some(slot), ..contents });
+            }
+            sum += keys;
+            contents.filled.push(SlotContents {
+                slot,
+                keys,
+                bytes: keys << 15,
+                ..SlotContents::default()
+            });
+        }
+        Ok(contents)
+    }
+
     async fn statistics(
         &self,
         node: &NodeAccess,
@@ -219,6 +244,10 @@ impl EngineCommands for Twin {
 
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
         self.on(&transfer.target, TwinNode::abort_import).await
+    }
+
+    async fn interrupt(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.abort_import(transfer).await
     }
 
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::until_needed;
 use crate::error::ShardsError;
 use crate::events::EventKind;
+use crate::migration::JobState;
 use crate::names::ClusterRef;
 use crate::plans::PlanRequest;
 use crate::policy::PolicyFailure;
@@ -56,10 +57,12 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
         return Ok(());
     }
     let (_, queue) = shards.store.queue(cluster_ref).await?;
-    if queue.current(u64::MAX).is_some() {
-        // Do not plan slot moves while migrations are running or queued: their slots would be counted twice.
+    if queue.jobs.iter().any(|job| !job.state.is_over() && job.state != JobState::Failed) {
+        // Do not plan slot moves while migrations are running or queued: their slots would be counted twice. A paused
+        // plan also stays paused, and is not replaced by another.
         return Ok(());
     }
+    let terms = automatic.terms();
     let (policy, settings) = (automatic.policy, automatic.settings);
     let binding = cluster_ref.to_string();
     let valid = shards.balancer.policies.validate(&policy, &binding, &settings).await;
@@ -74,6 +77,8 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
         policy,
         settings,
         trigger: Trigger::Periodic,
+        terms,
+        is_scheduled: true,
         budget: Budget {
             max_moves: automatic.max_moves,
             max_slots: automatic.max_slots,

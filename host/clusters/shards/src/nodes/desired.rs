@@ -19,7 +19,7 @@ impl DesiredTopology {
     /// Builds the desired topology of a cluster. `jobs` are the cluster's migrations.
     pub(crate) fn new(cluster: Cluster, mut jobs: Vec<Job>) -> Self {
         let topology = topology_of(&cluster, &jobs);
-        jobs.retain(|job| job.state.is_under_way());
+        jobs.retain(Job::is_running);
         Self { topology, cluster, moving: jobs }
     }
 
@@ -60,8 +60,22 @@ impl DesiredTopology {
             let source = job.ends(cluster).and_then(|(from, _)| cluster.shards[from].master());
             source.is_some_and(|source| source.id == *master)
         };
-        let job = self.moving.iter().find(is_source);
+        let job = self.moving.iter().filter(|job| job.state.is_under_way()).find(is_source);
         job.filter(|_| !cluster.uses_gossip())
+    }
+
+    /// Whether the node `id` is a Kvrocks master at either end of a running migration, and its topology can wait because
+    /// its own shard is not changing its master.
+    pub(crate) fn may_end_step(&self, id: &NodeId) -> bool {
+        let ends = self.moving.iter().filter_map(|job| job.ends(&self.cluster));
+        let mut shards =
+            ends.flat_map(|(from, to)| [from, to]).map(|index| &self.cluster.shards[index]);
+        !self.cluster.uses_gossip()
+            && shards.any(|it| {
+                it.master().is_some_and(|it| it.id == *id)
+                    && it.handover.is_none()
+                    && !it.is_switching
+            })
     }
 }
 
@@ -79,19 +93,25 @@ fn imports(cluster: &Cluster, jobs: &[Job]) -> Vec<(SlotRange, NodeId)> {
     begun.filter_map(|job| Some((job.slots, target(job)?.id.clone()))).collect()
 }
 
-fn migrated(jobs: &[Job]) -> SlotSet {
+/// The slots whose last migration has finished moving them.
+fn migrated(cluster: &Cluster, jobs: &[Job]) -> SlotSet {
     let mut slots = SlotSet::default();
     for job in jobs.iter().filter(|job| job.started_at_ms.is_some()) {
         match job.state {
             JobState::Done => slots.insert(job.slots),
-            _ => slots.remove(job.slots),
+            _ => {
+                slots.remove(job.slots);
+                let target = cluster.index_of(job.target).map(|index| &cluster.shards[index].slots);
+                let arrived = target.map(|it| it.common(&job.slots.into())).unwrap_or_default();
+                arrived.ranges().iter().for_each(|range| slots.insert(*range));
+            }
         }
     }
     slots
 }
 
 fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
-    let moving = jobs.iter().filter(|job| job.state.is_under_way());
+    let moving = jobs.iter().filter(|job| job.is_running());
     let members = cluster.nodes().map(|(index, node)| {
         let shard = &cluster.shards[index];
         let is_master = node.role == Role::Master;
@@ -109,7 +129,7 @@ fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
         removed: cluster.removed.iter().cloned().collect(),
         migrating: Vec::from_iter(moving.map(|job| job.slots)).into(),
         imports: imports(cluster, jobs),
-        migrated: migrated(jobs),
+        migrated: migrated(cluster, jobs),
         appointed: appointed(cluster),
         histories: histories(cluster),
         min_replicas: cluster.min_replicas,

@@ -61,6 +61,19 @@ impl Nodes {
     ) -> Result<(), NodeError> {
         self.engines.commands(kind, mode).reset(&pinned(server.clone(), probe)).await
     }
+
+    /// Gives a new id to an empty server that an operator is adding to the cluster from which it was removed.
+    pub(crate) async fn renew_newcomer(
+        &self,
+        kind: EngineKind,
+        server: &NodeAccess,
+        probe: &Probe,
+    ) -> Result<(), NodeError> {
+        self.engines
+            .commands(kind, ClusterMode::Sharded)
+            .renew_id(&pinned(server.clone(), probe))
+            .await
+    }
 }
 
 /// The checks that precede a command: the server is the expected node, Portolan may change it, and the command does no
@@ -369,8 +382,28 @@ impl Door<'_> {
     }
 
     pub(crate) async fn abort_import(self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.commands()?.abort_import(&self.admit_target(transfer).await?).await
+    }
+
+    pub(crate) async fn interrupt(self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.commands()?.interrupt(&self.admit_target(transfer).await?).await
+    }
+
+    async fn admit_target(self, transfer: &Transfer) -> Result<Transfer, NodeError> {
         let target = self.admit(self.node_of(&transfer.target)?, Warrant::Undo).await?;
-        self.commands()?.abort_import(&Transfer { target, ..transfer.clone() }).await
+        Ok(Transfer { target, ..transfer.clone() })
+    }
+
+    pub(crate) async fn keep_sent_keys(self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.commands()?.keep_sent_keys(&self.admit_source(transfer, Warrant::Undo).await?).await
+    }
+
+    pub(crate) async fn prompt_replicas(self, master: &Node) -> Result<(), NodeError> {
+        self.commands()?.prompt_replicas(&self.admit(master, Warrant::Own).await?).await
+    }
+
+    pub(crate) async fn free_clients(self, node: &Node) -> Result<usize, NodeError> {
+        self.commands()?.free_clients(&self.admit(node, Warrant::Undo).await?).await
     }
 }
 

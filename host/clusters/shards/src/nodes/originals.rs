@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use portolan_engine::{NodeError, NodeId};
+use portolan_engine::{MIGRATE_TYPE, NodeError, NodeId};
 use portolan_types::{ToMessage as _, message};
 
 use super::Nodes;
@@ -24,8 +24,13 @@ impl Node {
 
     /// Whether the store holds the original value of a setting that Portolan no longer needs to override.
     pub(crate) fn has_setting_to_restore(&self, cluster: &Cluster) -> bool {
-        self.originals.keys().any(|name| !cluster.replaced_settings().contains(&name.as_str()))
+        self.originals.keys().any(|name| !kept_settings(cluster).contains(&name.as_str()))
     }
+}
+
+/// The settings that stay replaced for as long as Portolan manages a node.
+fn kept_settings(cluster: &Cluster) -> Vec<&'static str> {
+    cluster.replaced_settings().into_iter().chain([MIGRATE_TYPE.0]).collect()
 }
 
 impl Nodes {
@@ -72,6 +77,26 @@ impl Nodes {
         recorded.await.map(drop)
     }
 
+    /// Stores the operator's `migrate-type`, before a migration replaces it at its Kvrocks source.
+    pub(crate) async fn record_migrate_type(
+        &self,
+        cluster_ref: &ClusterRef,
+        source: &Node,
+    ) -> Result<(), ShardsError> {
+        let (name, value) = MIGRATE_TYPE;
+        if source.originals.contains_key(name) || !self.store.is_at_level_4() {
+            return Ok(());
+        }
+        let sealed = self.secrets.seal_in(&original_context(&source.id, name), value)?;
+        let recorded = self.store.update(cluster_ref, |cluster| {
+            cluster.change_node(&source.id, |node| {
+                node.originals.insert(name.to_owned(), Some(sealed.clone()));
+            });
+            Ok(vec![])
+        });
+        recorded.await.map(drop)
+    }
+
     async fn read_originals(
         &self,
         cluster: &Cluster,
@@ -106,12 +131,12 @@ impl Nodes {
         if !node.has_setting_to_restore(cluster) {
             return Ok(());
         }
-        let needed = cluster.replaced_settings();
+        let needed = kept_settings(cluster);
         self.restore_originals(cluster, node, &needed)
             .await
             .map_err(ShardsError::node(&node.addr))?;
         let removed = self.store.update(cluster_ref, |cluster| {
-            let needed = cluster.replaced_settings();
+            let needed = kept_settings(cluster);
             cluster.change_node(&node.id, |node| {
                 node.originals.retain(|name, _| needed.contains(&name.as_str()))
             });

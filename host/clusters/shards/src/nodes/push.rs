@@ -326,8 +326,14 @@ impl Nodes {
                 "it gets its topology when the target of migration {id} has said whether the slots {slots} have \
                  arrived",
                 id = job.id,
-                slots = job.slots
+                slots = job.in_flight()
             )));
+        }
+        if desired.may_end_step(&node.id)
+            && !self.await_end_of_step(cluster_ref, &desired.cluster, node, force).await?
+        {
+            // Whoever has stored the newer topology sends it to all nodes.
+            return Ok(Pushed::Unchanged);
         }
         let door = self.door(&desired.cluster);
         // Keep automatic failover disabled on the replicas of a migration's source until the migration ends, because a

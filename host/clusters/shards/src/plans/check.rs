@@ -120,6 +120,7 @@ mod tests {
             text: "x".into(),
             expected_gain: 0.0,
             estimated_bytes: None,
+            keys: None,
             refused: None,
             migration: None,
         }

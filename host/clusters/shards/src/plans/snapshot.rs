@@ -88,7 +88,9 @@ pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy
         limits: policy::Limits {
             cool_down_ms: around.cool_down_ms,
             max_slots_per_move: None,
-            max_fill_percent: Some(around.max_fill_percent),
+            // A cache is always full, and the host knows better than a policy which nodes may evict.
+            max_fill_percent: (!cluster.settings.accept_evictions)
+                .then_some(around.max_fill_percent),
         },
         excluded: ranges(around.excluded),
         trigger: around.trigger,

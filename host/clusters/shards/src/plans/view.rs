@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Plan, PlanState, PlannedMove, RejectedMove};
-use crate::migration::Migrations;
+use crate::migration::{Amount, Migrations, Terms, time_left};
 use crate::model::Cluster;
 
 /// A rebalancing plan as users see it. Its slot moves name shards by their index as well as by their id.
@@ -38,6 +38,23 @@ pub struct PlanView {
     pub nothing_to_do: Vec<Message>,
     /// The slot moves that the balancing policy has considered and rejected.
     pub rejected: Vec<RejectedView>,
+    /// What the accepted moves hold, as measured when the plan was made. Left out unless all of them were measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<Amount>,
+    /// What has moved since the plan was applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<Amount>,
+    /// How long the rest will take at the pace so far, or at the rate limit, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining_ms: Option<u64>,
+    /// Why a migration of the plan waits, is paused or has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Message>,
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// What clients will notice of the moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Message>,
 }
 
 /// A slot move of a rebalancing plan, as users see it.
@@ -76,9 +93,38 @@ impl PlanView {
             to: rejected.to_shard.and_then(|to| cluster.index_of(to)),
             rejected: rejected.clone(),
         });
+        let (state, jobs) = (plan.state(cluster, queue), plan.jobs(queue));
+        let size =
+            plan.accepted().next().and_then(|_| plan.accepted().map(PlannedMove::size).sum());
+        let dropped = queue.dropped.get(&plan.id).map(|it| it.moved);
+        let moved: Amount = jobs.iter().map(|job| job.moved()).chain(dropped).sum();
+        let open = jobs.iter().filter(|job| !job.state.is_over());
+        // Moves that were cancelled, or that have turned out smaller, leave nothing to wait for.
+        let left =
+            open.clone().map(|job| Some(job.size?.without(job.moved()))).sum::<Option<Amount>>();
+        let (paced, active_ms) = (
+            jobs.iter().map(|job| job.moved()).sum(),
+            jobs.iter().map(|job| job.steps.active_ms).sum(),
+        );
+        let remaining_ms = match state {
+            PlanState::Proposed => {
+                size.and_then(|size| time_left(size, Amount::default(), 0, &plan.terms))
+            }
+            PlanState::Applying | PlanState::Pausing | PlanState::Paused => {
+                left.and_then(|left| time_left(left, paced, active_ms, &plan.terms))
+            }
+            _ => None,
+        };
         Self {
+            size,
+            moved: (dropped.is_some() || jobs.iter().any(|job| job.plan.is_some()))
+                .then_some(moved),
+            remaining_ms,
+            reason: open.clone().find_map(|job| job.shown_reason()),
+            terms: plan.terms.clone(),
+            warnings: plan.warnings.clone(),
             id: plan.id,
-            state: plan.state(cluster, queue),
+            state,
             policy: plan.policy.clone(),
             settings: plan.settings.clone(),
             trigger: plan.trigger.clone(),

@@ -28,7 +28,7 @@ impl Provisioner {
         self.await_agreement(&self.store.find(namespace, name).await?.1.document).await;
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
-        if let Some(job) = queue.jobs.iter().find(|job| job.state.is_under_way()) {
+        if let Some(job) = queue.jobs.iter().find(|job| job.is_running()) {
             return Err(ShardsError::Conflict(message!(
                 "cluster-migration-under-way",
                 "migration {id} is under way: wait for it, then adopt",

@@ -137,6 +137,7 @@ impl Provisioner {
             mode,
             tls: self.nodes.secrets.tls(sealed_tls.as_ref())?,
             master: None,
+            removed: vec![],
         };
         let (kind, mut nodes) = self.inspector.new_nodes(&request.nodes, &admission).await?;
         let has_sites = nodes.iter().any(|node| node.placement.site.is_some());

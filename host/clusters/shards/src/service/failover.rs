@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Role, Severity};
+use portolan_engine::{EngineKind, NodeAddr, NodeError, NodeId, Peer, Probe, Role, Severity};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +50,7 @@ pub struct FailoverRequest {
 }
 
 impl FailoverRequest {
-    fn check(&self) -> Result<(), ShardsError> {
+    pub(super) fn check(&self) -> Result<(), ShardsError> {
         let times = [
             ("sync_timeout_ms", self.sync_timeout_ms),
             ("pause_timeout_ms", self.pause_timeout_ms),
@@ -87,6 +87,8 @@ pub(super) struct Failover<'a> {
     pub(super) master: &'a Node,
     pub(super) replica: &'a Node,
     pub(super) request: &'a FailoverRequest,
+    /// Whether the master is down with a step of a migration that no replica has confirmed, and the request is forced.
+    pub(super) gives_up_step: bool,
 }
 
 /// Replaces masters and drains nodes when an operator asks for it.
@@ -97,16 +99,14 @@ pub struct Failovers {
 }
 
 impl Failovers {
-    /// Makes a replica the master, once it has all writes of the old one. Returns the id of the new master.
-    /// After an error, the master is unchanged.
-    pub async fn fail_over(
+    /// One attempt at [`Failovers::fail_over`], on the shard as it is now.
+    pub(super) async fn fail_over_now(
         &self,
         namespace: &str,
         name: &str,
         index: usize,
         request: &FailoverRequest,
     ) -> Result<(NodeId, PushReport), ShardsError> {
-        request.check()?;
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let mut cluster = stored.document;
         cluster.shard(index)?;
@@ -128,9 +128,13 @@ impl Failovers {
         for (node, _) in shard.answering() {
             views.insert(node.id.clone(), self.nodes.peers(&cluster, node).await);
         }
+        let queue = self.store.queue(&cluster_ref).await?.1;
+        // A replica that lacks only the last step of a migration does not count as a copy, unless the request gives that
+        // step up. In a new shard, such a replica may have won an election and found itself without slots.
+        let gives_up_step = request.force && here.is_err() && queue.is_unconfirmed_at(&master.id);
         let (replica, theirs) = match &request.preferred {
             Some(id) => preferred(shard, id)?,
-            None => chosen(shard, &views)
+            None => chosen(shard, &views, gives_up_step)
                 .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?,
         };
         let failover = Failover {
@@ -141,9 +145,11 @@ impl Failovers {
             master,
             replica,
             request,
+            gives_up_step,
         };
-        failover.check(&cluster, &self.store.queue(&cluster_ref).await?.1)?;
-        if !shard.shard.is_followed_by(theirs) {
+        failover.check(&cluster, &queue)?;
+        let was_elected = gives_up_step && cluster.uses_gossip() && !theirs.is_alone;
+        if !was_elected && !shard.shard.is_followed_by(theirs) {
             return Err(failover.not_following());
         }
         let has_lost = shard.shard.loss.as_ref().is_some_and(|it| it.kept_by.is_some());
@@ -213,10 +219,12 @@ impl Failovers {
                         "{reason}; nothing was changed: try again"
                     )));
                 }
-                match cluster.uses_gossip() {
-                    true => failover.let_nodes_hand_over().await?,
-                    false => failover.hand_over(ours).await?,
-                }
+                let handed_over = match cluster.uses_gossip() {
+                    true => failover.let_nodes_hand_over().await,
+                    false => failover.hand_over(ours).await,
+                };
+                failover.free_paused_clients();
+                handed_over?
             }
         };
         differences.retain(|it| it.severity == Severity::Differs);
@@ -266,7 +274,7 @@ impl Failover<'_> {
                 "shard {index} is changing its master already"
             )));
         }
-        let mut jobs = queue.jobs.iter().filter(|job| job.state.is_under_way());
+        let mut jobs = queue.jobs.iter().filter(|job| job.is_running());
         match jobs.find(|job| job.concerns(cluster, index)) {
             Some(job) if !self.request.force => Err(ShardsError::Conflict(message!(
                 "cluster-migration-shard-under-way",
@@ -276,6 +284,14 @@ impl Failover<'_> {
                 slots = job.slots
             ))),
             _ => Ok(()),
+        }
+    }
+
+    /// Frees the clients that the pause of a Valkey master's writes may have left hanging, whether or not the failover
+    /// has succeeded.
+    pub(super) fn free_paused_clients(self) {
+        if self.cluster.engine == EngineKind::Redis {
+            self.failovers.nodes.free_clients_soon(self.cluster_ref, &self.master.id);
         }
     }
 
@@ -352,6 +368,8 @@ impl Failover<'_> {
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
         let known = readings.find(|(id, _)| *id == self.master.id);
         let (sequence, had) = (theirs.sequence, known.and_then(|(_, it)| it.goal_for(theirs)));
+        // The keys of an unconfirmed step may have reached the master after it was last read.
+        let had = had.filter(|had| !self.gives_up_step || *had > sequence);
         let mut taken = None;
         if !is_down
             && self.cluster.uses_gossip()
@@ -501,6 +519,14 @@ impl Failover<'_> {
                 return Ok((ours, theirs));
             }
             if Instant::now() > deadline {
+                if !theirs.is_linked && !theirs.shares_history_with(&ours) {
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-replica-lacks-first-copy",
+                        "{addr} has not got a copy of the data of {master_addr} yet; nothing was changed",
+                        addr = self.replica.addr,
+                        master_addr = self.master.addr
+                    )));
+                }
                 return Err(ShardsError::Conflict(message!(
                     "cluster-behind-not-catch-up-within",
                     "{addr} is {sequence} {unit_of_lag} behind {master_addr} and did not catch up within {ms} ms; nothing was changed",
@@ -586,6 +612,7 @@ pub(super) fn preferred<'a>(
 fn chosen<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
+    gives_up_step: bool,
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let best = candidate(shard, views, None);
     let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
@@ -599,11 +626,17 @@ fn chosen<'a>(
     {
         return Ok(preferred);
     }
-    let mut replicas =
-        shard.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
-    let found = replicas.find(|(node, probe)| match &best {
+    let mut replicas = Vec::from_iter(
+        shard.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?))),
+    );
+    replicas.sort_by_key(|(_, probe)| Reverse(probe.sequence));
+    let found = replicas.into_iter().find(|(node, probe)| match &best {
         Ok((best, _)) => best.id == node.id,
-        Err(_) => master_answers && !node.needs_resync && !is_barred(node, probe, views),
+        Err(_) => {
+            (master_answers || gives_up_step)
+                && !node.needs_resync
+                && !is_barred(node, probe, views)
+        }
     });
     found.ok_or_else(|| ShardsError::Conflict(best.err().unwrap_or_default()))
 }

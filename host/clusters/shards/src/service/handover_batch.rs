@@ -71,6 +71,7 @@ pub(super) async fn hand_over_all(
                     master,
                     replica,
                     request,
+                    gives_up_step: false,
                 });
             }
         }
@@ -102,10 +103,12 @@ pub(super) async fn hand_over_all(
         let ids: Vec<NodeId> =
             batch.iter().flat_map(|it| [it.master.id.clone(), it.replica.id.clone()]).collect();
         let _reserved = failovers.nodes.reserved.reserve(ids);
-        match cluster.uses_gossip() {
-            true => switch_roles(&batch, &before, report).await?,
-            false => fence_and_switch(&batch, &before, report).await?,
-        }
+        let switched = match cluster.uses_gossip() {
+            true => switch_roles(&batch, &before, report).await,
+            false => fence_and_switch(&batch, &before, report).await,
+        };
+        batch.iter().for_each(|it| it.free_paused_clients());
+        switched?;
     }
     Ok(())
 }

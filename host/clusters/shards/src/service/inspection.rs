@@ -28,6 +28,8 @@ pub(super) struct Admission {
     /// The master of the replica set that is being joined. A new node must be empty, unless it already replicates from
     /// this master.
     pub(super) master: Option<NodeAddr>,
+    /// The ids of the nodes that the cluster has lately removed. A server that returns with one of them gets a new id.
+    pub(super) removed: Vec<NodeId>,
 }
 
 /// Checks servers before they become nodes.
@@ -201,6 +203,14 @@ impl Inspector {
         }
         if !is_empty {
             return Err(holds_keys());
+        }
+        if kind.uses_gossip() && id.as_ref().is_some_and(|id| expected.removed.contains(id)) {
+            self.nodes
+                .renew_newcomer(kind, &access, &probe)
+                .await
+                .map_err(ShardsError::node(addr))?;
+            let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
+            return Ok((kind, ExistingNode { id: probe.id.clone(), probe }));
         }
         Ok((kind, ExistingNode { id, probe }))
     }

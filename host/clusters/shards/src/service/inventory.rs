@@ -52,7 +52,7 @@ impl Inventory {
     ) -> Result<(ClusterView, Cluster), ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
-        let moving = queue.jobs.iter().find(|job| job.state.is_under_way());
+        let moving = queue.jobs.iter().find(|job| job.is_running());
         let view = ClusterView::of(name, &stored.document, moving, &self.nodes.secrets, reveal)?;
         Ok((view, stored.document))
     }

@@ -1,6 +1,7 @@
 //! The operations on a cluster's migrations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
@@ -9,24 +10,17 @@ use portolan_types::{Message, message, now_ms};
 
 use crate::error::ShardsError;
 use crate::keys;
-use crate::migration::{JobState, JobView, parts};
-use crate::model::Cluster;
+use crate::migration::{JobAction, JobView, Migrations, Terms, parts};
+use crate::model::{Cluster, no_shard};
 use crate::nodes::Nodes;
+use crate::plans::Assessor;
 use crate::store::ClusterStore;
 
-/// An operator's change to a migration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JobAction {
-    /// Cancels the migration.
-    Cancel,
-    /// Pauses the migration.
-    Pause,
-    /// Resumes a migration that was paused or has failed.
-    Resume,
-}
+/// How long a request measures its slots. What is left after that is estimated.
+const MEASURE: Duration = Duration::from_secs(5);
 
 /// The target and the options of a slot migration.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct MigrationRequest {
     /// The index of the shard that gets the slots.
     pub target: usize,
@@ -34,6 +28,15 @@ pub struct MigrationRequest {
     pub slot_only: bool,
     /// Whether to migrate even if no replica in the target shard is replicating from its master.
     pub force: bool,
+    pub terms: Terms,
+}
+
+/// The migrations that a request has queued.
+#[derive(Debug, Clone)]
+pub struct QueuedMigrations {
+    pub ids: Vec<u64>,
+    /// What clients will notice of the migrations.
+    pub warnings: Vec<Message>,
 }
 
 /// Queues, pauses, resumes and cancels slot migrations.
@@ -45,16 +48,16 @@ pub struct Migrator {
 
 impl Migrator {
     /// Queues the migration of slots to a shard. If the slots belong to several shards, they are split into parts that
-    /// each have a single source shard, with one migration for each part. Returns the ids of the migrations. If this
-    /// fails, nothing is queued.
+    /// each have a single source shard, with one migration for each part. If this fails, nothing is queued.
     pub async fn migrate_slots(
         &self,
         namespace: &str,
         name: &str,
         ranges: &[SlotRange],
         request: MigrationRequest,
-    ) -> Result<Vec<u64>, ShardsError> {
-        let MigrationRequest { target, slot_only, force } = request;
+    ) -> Result<QueuedMigrations, ShardsError> {
+        let MigrationRequest { target, slot_only, force, ref terms } = request;
+        self.store.check_terms(terms)?;
         if force && !self.store.is_upgraded() {
             return Err(ShardsError::invalid(
                 "force",
@@ -64,43 +67,67 @@ impl Migrator {
                 ),
             ));
         }
-        until_settled(|| async {
-            let (cluster_ref, cluster) = self.store.find_managed(namespace, name).await?;
-match slot_only { true => cluster.document.check_sharded()?, false => cluster.document.check_migrates()? }
-            let target_id = cluster.document.shard(target)?.id;
-            if slot_only && cluster.document.engine == EngineKind::Redis {
-                return Err(ShardsError::invalid(
-                    "slot_only",
-                    message!("cluster-redis-valkey-node-cannot-give", "a Redis or Valkey node cannot give a slot away without its keys: leave this out"),
-                ));
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
+        let cluster = &stored.document;
+        match slot_only {
+            true => cluster.check_sharded()?,
+            false => cluster.check_migrates()?,
+        }
+        let target_id = cluster.shard(target)?.id;
+        if slot_only && cluster.engine == EngineKind::Redis {
+            return Err(ShardsError::invalid(
+                "slot_only",
+                message!(
+                    "cluster-redis-valkey-node-cannot-give",
+                    "a Redis or Valkey node cannot give a slot away without its keys: leave this out"
+                ),
+            ));
+        }
+        let split = |cluster: &Cluster, target| {
+            parts(cluster, ranges, target).map_err(|message| ShardsError::invalid("slot", message))
+        };
+        let measured = split(cluster, target)?;
+        let (mut sizes, mut warnings) = (BTreeMap::new(), vec![]);
+        if !slot_only {
+            if !force {
+                self.has_spare(cluster, target).await?;
             }
-            let parts = parts(&cluster.document, ranges, target)
-                .map_err(|message| ShardsError::invalid("slot", message))?;
-            if !force && !slot_only {
-                self.has_spare(&cluster.document, target).await?;
+            self.check_suitable(cluster, &measured, target).await?;
+            let queue = self.store.queue(&cluster_ref).await?.1;
+            check_free(&queue, &measured)?;
+            let mut assessor =
+                Assessor::new(&self.nodes, cluster, &queue, terms, (MEASURE, measured.len())).await;
+            for part in measured {
+                let size = assessor.whole(part, target).await.map_err(ShardsError::Conflict)?;
+                sizes.extend(size.filter(|_| self.store.has_steps()).map(|size| (part, size)));
             }
-            if !slot_only {
-                self.check_suitable(&cluster.document, &parts, target).await?;
-            }
+            warnings = assessor.warnings();
+        }
+        let ids = until_settled(|| async {
+            let cluster = self.store.find_managed(namespace, name).await?.1;
+            let target = cluster
+                .document
+                .index_of(target_id)
+                .ok_or_else(|| no_shard(target, cluster.document.shards.len()))?;
+            let parts = split(&cluster.document, target)?;
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
+            check_free(&queue, &parts)?;
             let mut ids = Vec::new();
             for part in parts {
-                if let Some(job) = queue.about(part) {
-                    return Err(ShardsError::Conflict(message!("cluster-migration-slots-not-over", "migration {id} of the slots {slots} is not over: wait for it or cancel it", id = job.id, slots = job.slots)));
-                }
                 let id = queue.add(part, target_id, slot_only);
-                queue.get_mut(id).into_iter().for_each(|job| job.force = force);
+                if let Some(job) = queue.get_mut(id) {
+                    (job.force, job.size, job.terms) =
+                        (force, sizes.get(&part).copied(), terms.clone());
+                }
                 ids.push(id);
             }
-            let key = keys::migrations(&cluster_ref);
-            let cluster_key = keys::cluster(&cluster_ref);
             let txn = Txn::new()
-                .guard(Space::Shards, cluster_key, cluster.modified)
-                .put_if(Space::Shards, &key, revision, &queue);
+                .guard(Space::Shards, keys::cluster(&cluster_ref), cluster.modified)
+                .put_if(Space::Shards, &keys::migrations(&cluster_ref), revision, &queue);
             self.store.commit(txn).await?;
             Ok::<_, ShardsError>(ids)
-        })
-        .await
+        });
+        Ok(QueuedMigrations { ids: ids.await?, warnings })
     }
 
     /// Fails if clients of these slots would not work at the target. Nodes that do not answer are skipped, because the
@@ -158,7 +185,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         Ok(jobs.into_iter().map(|job| JobView::of(job, now_ms)).collect())
     }
 
-    /// Cancels, pauses or resumes a migration.
+    /// Cancels, pauses or resumes a migration, and with it its plan if the migration has the plan's turn.
     ///
     /// # Errors
     /// [`ShardsError::Conflict`] if the migration has gone too far for `action`.
@@ -175,52 +202,33 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
                 cluster.document.check_managed()?;
             }
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
-            let job = queue.get_mut(id).ok_or_else(|| {
-                ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
-            })?;
-            // In a watch-only cluster, change only the stored migration and contact no node. Such a cluster can have
-            // migrations only from a restored backup. This Portolan installation never ran them.
-            let is_watched = cluster.document.is_watched;
-            if job.state.is_under_way()
-                && !is_watched
-                && !cluster.document.engine.can_stop_migrations()
-            {
-                return Err(ShardsError::Conflict(message!(
-                    "cluster-migration-under-way-kvrocks-cannot",
-                    "migration {id} is under way, and Kvrocks cannot stop one: it ends by itself"
-                )));
+            let around = self.nodes.circumstances(&cluster.document, &queue).await;
+            let whole_plan = queue.acted_on_with(id);
+            let missing = || ShardsError::NotFound(message!("cluster-migration", "migration {id}"));
+            match whole_plan {
+                Some(ids) => queue.obey_all(&ids, action, &around),
+                None => queue.get_mut(id).ok_or_else(missing)?.obey(action, &around),
             }
-            let state = match (action, job.state) {
-                (JobAction::Cancel, JobState::Queued | JobState::Paused | JobState::Failed) => {
-                    JobState::Cancelled
-                }
-                (JobAction::Pause, JobState::Queued | JobState::Paused) => JobState::Paused,
-                (JobAction::Cancel, state) if state.is_under_way() && is_watched => {
-                    JobState::Cancelled
-                }
-                (JobAction::Pause, state) if state.is_under_way() && is_watched => JobState::Paused,
-                (JobAction::Cancel, state) if state.is_under_way() => JobState::Cancelling,
-                (JobAction::Pause, state) if state.is_under_way() => JobState::Pausing,
-                (JobAction::Resume, JobState::Paused | JobState::Failed | JobState::Queued) => {
-                    job.attempts = 0;
-                    job.not_before_ms = 0;
-                    JobState::Queued
-                }
-                (_, state) => {
-                    return Err(ShardsError::Conflict(message!(
-                        "cluster-migration-cannot-changed-any-more",
-                        "migration {id} is {value}: that cannot be changed any more",
-                        value = Message::word(format!("{state:?}").to_lowercase())
-                    )));
-                }
-            };
-            job.enter(state);
-            let job = job.clone();
+            .map_err(ShardsError::Conflict)?;
+            let job = queue.get_mut(id).ok_or_else(missing)?.clone();
             let key = keys::migrations(&cluster_ref);
             let txn = Txn::new().put_if(Space::Shards, &key, revision, &queue);
             self.store.commit(txn).await?;
             Ok(JobView::of(job, now_ms()))
         })
         .await
+    }
+}
+
+/// Fails if another migration is to move some of these slots.
+fn check_free(queue: &Migrations, parts: &[SlotRange]) -> Result<(), ShardsError> {
+    match parts.iter().find_map(|part| queue.about(*part)) {
+        Some(job) => Err(ShardsError::Conflict(message!(
+            "cluster-migration-slots-not-over",
+            "migration {id} of the slots {slots} is not over: wait for it or cancel it",
+            id = job.id,
+            slots = job.slots
+        ))),
+        None => Ok(()),
     }
 }

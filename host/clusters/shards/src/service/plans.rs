@@ -1,4 +1,4 @@
-//! Asks balancing policies for plans of slot moves, and applies the plans.
+//! Asks balancing policies for plans of slot moves.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,20 +10,19 @@ use portolan_consensus::{Revision, Space, Txn};
 use portolan_engine::{NodeError, NodeId, Probe, Statistics};
 use portolan_plugins::Adopter;
 use portolan_sandbox::migration::Trigger;
-use portolan_types::{Joined as _, Message, message, now_ms};
+use portolan_types::{message, now_ms};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Configurator;
 use crate::automatic::Automatic;
 use crate::error::ShardsError;
-use crate::events::EventKind;
 use crate::keys;
 use crate::migration::Migrations;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::plans::{
-    Explanation, LoadSample, MoveChecks, Plan, PlanRequest, PlanState, PlanView, Plans,
+    Assessor, Explanation, LoadSample, MoveChecks, Plan, PlanRequest, PlanView, Plans,
     SnapshotInputs, snapshot,
 };
 use crate::policy::{Policies, PolicyFailure};
@@ -34,18 +33,21 @@ const STATISTICS: Duration = Duration::from_secs(5);
 /// The time between the two readings of cumulative counters from which rates are computed.
 const WATCH: Duration = Duration::from_secs(1);
 
+/// How long the moves of a plan are measured, for an operator and for a schedule. What is left after that is estimated.
+const MEASURE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(120));
+
 /// A cluster, its migration queue, and the current state of its nodes.
-struct PlanInputs {
-    cluster_ref: ClusterRef,
-    stored: Stored<Cluster>,
-    queue_revision: Revision,
-    queue: Migrations,
+pub(super) struct PlanInputs {
+    pub(super) cluster_ref: ClusterRef,
+    pub(super) stored: Stored<Cluster>,
+    pub(super) queue_revision: Revision,
+    pub(super) queue: Migrations,
     seen: HashMap<NodeId, Result<Probe, NodeError>>,
 }
 
 impl PlanInputs {
     /// The checks that proposed slot moves must pass in this state of the cluster.
-    fn checks(&self, cool_down_ms: u64) -> MoveChecks<'_> {
+    pub(super) fn checks(&self, cool_down_ms: u64) -> MoveChecks<'_> {
         MoveChecks {
             cluster: &self.stored.document,
             queue: &self.queue,
@@ -81,6 +83,7 @@ impl Balancer {
     ) -> Result<PlanView, ShardsError> {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         stored.document.check_migrates()?;
+        self.store.check_terms(&request.terms)?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
         valid.await.map_err(policy_error)?;
@@ -111,12 +114,29 @@ impl Balancer {
         );
         let proposed = proposed.await.map_err(policy_error)?;
         let checks = inputs.checks(cool_down_ms);
-        let plan = Plan::of(&request, cluster.version, proposed, |planned| checks.refuse(planned));
-        let plan = self.add_plan(&inputs.cluster_ref, plan).await?;
+        let mut plan =
+            Plan::of(&request, cluster.version, proposed, |planned| checks.refuse(planned));
+        self.assess(&mut plan, &inputs).await;
+        let stored =
+            if self.store.has_steps() { plan.clone() } else { plan.clone().below_level_5() };
+        plan.id = self.add_plan(&inputs, stored).await?.id;
         if apply && plan.accepted().next().is_some() {
-            return self.apply_plan(namespace, name, plan.id).await;
+            let applied = self.apply_plan(namespace, name, plan.id, None).await?;
+            return Ok(PlanView { warnings: plan.warnings, ..applied });
         }
         Ok(PlanView::of(&plan, cluster, &inputs.queue))
+    }
+
+    /// Measures the moves of a new plan, and refuses those that would do harm.
+    async fn assess(&self, plan: &mut Plan, inputs: &PlanInputs) {
+        let time = (if plan.is_scheduled { MEASURE.1 } else { MEASURE.0 }, plan.accepted().count());
+        let mut assessor =
+            Assessor::new(&self.nodes, &inputs.stored.document, &inputs.queue, &plan.terms, time)
+                .await;
+        for planned in std::mem::take(&mut plan.moves) {
+            plan.moves.extend(assessor.in_parts(planned, plan.is_scheduled).await);
+        }
+        plan.warnings = assessor.warnings();
     }
 
     /// A cluster's rebalancing plans, oldest first.
@@ -150,68 +170,6 @@ impl Balancer {
         Ok(Explanation::of(&self.plan(namespace, name, id).await?))
     }
 
-    /// Queues the slot moves of a rebalancing plan as migrations. Each move is checked again first.
-    ///
-    /// # Errors
-    /// [`ShardsError::Conflict`] if the plan was already applied, has no moves, or is based on an older
-    /// topology. Nothing is queued then.
-    pub async fn apply_plan(
-        &self,
-        namespace: &str,
-        name: &str,
-        id: u64,
-    ) -> Result<PlanView, ShardsError> {
-        until_settled(|| async {
-            let mut inputs = self.inputs(namespace, name).await?;
-            let cluster_ref = inputs.cluster_ref.clone();
-            let (revision, mut plans) = self.stored_plans(&cluster_ref).await?;
-            let plan = plans.get_mut(id).ok_or_else(|| no_plan(id))?;
-            let cluster = &inputs.stored.document;
-            cluster.check_managed()?;
-            match plan.state(cluster, &inputs.queue) {
-                PlanState::Proposed => {}
-                PlanState::NothingToDo => {
-                    return Err(ShardsError::Conflict(message!("cluster-plan-no-moves", "plan {id} has no moves")));
-                }
-                PlanState::Stale => {
-                    return Err(ShardsError::Conflict(message!("cluster-plan-version-topology-version-now", "plan {id} is for version {version} of the topology, which has version {cluster_version} now: ask \
-                         for a new plan", version = plan.version, cluster_version = cluster.version)));
-                }
-                _ => {
-                    return Err(ShardsError::Conflict(message!("cluster-plan-applied-already", "plan {id} was applied already")));
-                }
-            }
-            let trigger = plan.trigger.clone();
-            let cool_down_ms = self.cool_down(cluster, &trigger);
-            for planned in &mut plan.moves {
-                if planned.refused.is_none() {
-                    planned.refused = inputs.checks(cool_down_ms).refuse(planned);
-                }
-                if planned.refused.is_none() {
-                    let migration = inputs.queue.add(planned.slots, planned.to_shard, false);
-                    planned.migration = Some(migration);
-                }
-            }
-            if plan.accepted().next().is_none() {
-                let reasons = plan.moves.iter().filter_map(|p| p.refused.as_ref());
-                return Err(ShardsError::Conflict(message!("cluster-no-move-plan-can-made", "no move of plan {id} can be made any more: {reasons}", reasons = Vec::from_iter(reasons).joined("; "))));
-            }
-            plan.applied_at_ms = Some(now_ms());
-            let text = message!("cluster-plan-applied", "plan {id} of {policy} ({trigger}) is applied: {count} moves", trigger = Message::word(trigger), policy = plan.policy, count = plan.accepted().count());
-            let view = PlanView::of(plan, cluster, &inputs.queue);
-            let queue_key = keys::migrations(&cluster_ref);
-            let cluster_key = keys::cluster(&cluster_ref);
-            let txn = Txn::new()
-                .guard(Space::Shards, cluster_key, inputs.stored.modified)
-                .put_if(Space::Shards, &keys::plans(&cluster_ref), revision, &plans)
-                .put_if(Space::Shards, &queue_key, inputs.queue_revision, &inputs.queue);
-            self.store.commit_with(&cluster_ref, txn, &[(EventKind::Plan, text)])
-                .await?;
-            Ok(view)
-        })
-        .await
-    }
-
     /// The settings for automatic balancing of a cluster; none if it is off.
     pub async fn automatic(
         &self,
@@ -234,6 +192,7 @@ impl Balancer {
         if let Some(automatic) = &automatic {
             self.store.find(namespace, name).await?.1.document.check_migrates()?;
             automatic.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
+            self.store.check_terms(&automatic.terms())?;
             let binding = format!("{namespace}/{name}");
             let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
@@ -251,7 +210,7 @@ impl Balancer {
     }
 
     /// How long a slot stays where it is after it has moved, depending on what triggered the rebalancing plan.
-    fn cool_down(&self, cluster: &Cluster, trigger: &str) -> u64 {
+    pub(super) fn cool_down(&self, cluster: &Cluster, trigger: &str) -> u64 {
         let unseen = [Trigger::Periodic, Trigger::Hot];
         if unseen.iter().any(|unseen| unseen.to_string() == trigger) {
             self.nodes.options.with(&cluster.settings).move_cool_down_ms
@@ -262,7 +221,11 @@ impl Balancer {
         }
     }
 
-    async fn inputs(&self, namespace: &str, name: &str) -> Result<PlanInputs, ShardsError> {
+    pub(super) async fn inputs(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<PlanInputs, ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (queue_revision, queue) = self.store.queue(&cluster_ref).await?;
         let probes = self.nodes.probe_all(&stored.document).await;
@@ -304,10 +267,11 @@ impl Balancer {
         join_all(loads).await.into_iter().flatten().collect()
     }
 
-    async fn add_plan(&self, cluster_ref: &ClusterRef, plan: Plan) -> Result<Plan, ShardsError> {
+    async fn add_plan(&self, inputs: &PlanInputs, plan: Plan) -> Result<Plan, ShardsError> {
+        let cluster_ref = &inputs.cluster_ref;
         until_settled(|| async {
             let (revision, mut plans) = self.stored_plans(cluster_ref).await?;
-            let added = plans.add(plan.clone());
+            let added = plans.add(plan.clone(), &inputs.queue);
             self.put_plans(cluster_ref, revision, &plans).await?;
             Ok::<_, ShardsError>(added)
         })
@@ -332,7 +296,7 @@ impl Balancer {
     }
 }
 
-fn no_plan(id: u64) -> ShardsError {
+pub(super) fn no_plan(id: u64) -> ShardsError {
     ShardsError::NotFound(message!("cluster-plan", "plan {id}"))
 }
 

@@ -41,9 +41,17 @@ impl Failovers {
         let seen = self.nodes.probe_all(cluster).await;
         let shard = cluster.probed(&seen).next().ok_or_else(|| no_shard(0, 0))?;
         let (master, _) = shard.master().ok_or_else(|| no_shard(0, 0))?;
-        let failovers = Vec::from_iter(choices(shard, request)?.into_iter().map(|replica| {
-            Failover { failovers: self, cluster_ref, cluster, index: 0, master, replica, request }
-        }));
+        let failovers =
+            Vec::from_iter(choices(shard, request)?.into_iter().map(|replica| Failover {
+                failovers: self,
+                cluster_ref,
+                cluster,
+                index: 0,
+                master,
+                replica,
+                request,
+                gives_up_step: false,
+            }));
         if survey.master.as_ref() != Some(&master.id) {
             return Err(failovers[0].overtaken());
         }
@@ -66,7 +74,9 @@ impl Failovers {
                 )));
             }
         };
-        let (failover, theirs) = match promoted(&failovers, &survey, is_paused).await {
+        let promoted = promoted(&failovers, &survey, is_paused).await;
+        failovers[0].free_paused_clients();
+        let (failover, theirs) = match promoted {
             Ok(promoted) => promoted,
             Err(error) => {
                 // Ignore a failure to resume the master's writes, because the write pause also expires by itself.

@@ -42,6 +42,7 @@ impl Configurator {
         settings: ClusterSettings,
     ) -> Result<ShardsOptions, ShardsError> {
         settings.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
+        self.store.check_steps_if(settings.accept_evictions)?;
         let effective = self.nodes.options.with(&settings);
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let Cluster { engine, mode, settings: former, .. } = stored.document;

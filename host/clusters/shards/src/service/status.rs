@@ -70,7 +70,7 @@ impl Inventory {
         let key = keys::migrations(cluster_ref);
         let queue: Option<Stored<Migrations>> = self.store.load(&key, Consistency::Stale).await?;
         let jobs = queue.map(|stored| stored.document.jobs).unwrap_or_default();
-        let moving = jobs.iter().find(|job| job.state.is_under_way());
+        let moving = jobs.iter().find(|job| job.is_running());
         let mut view = ClusterView::of(
             cluster_ref.cluster.as_str(),
             &cluster,

@@ -118,10 +118,26 @@ impl Ledger {
     }
 
     /// Records a `writes-lost` event by parsing its text: "shard 1 has lost at least 5 writes: …" or "shard 1 has lost
-    /// up to 5 writes: …".
+    /// up to 5 writes: …". An unconfirmed step covers the keys that it had, each of which is one write.
     pub(crate) fn reported(&mut self, cluster: &Cluster, text: &str) {
         let words: Vec<&str> = text.split(' ').collect();
-        let ["shard", index, "has", "lost", _, _, count, "writes:", ..] = words[..] else {
+        let ([
+            "shard",
+            index,
+            "has",
+            "lost",
+            ..,
+            "which",
+            "had",
+            count,
+            "keys",
+            "and",
+            "now",
+            "have",
+            _,
+        ]
+        | ["shard", index, "has", "lost", _, _, count, "writes:", ..]) = words[..]
+        else {
             return self.trace.fail(format!("this counts no writes: {text}"));
         };
         self.reports.push(NodeReport {

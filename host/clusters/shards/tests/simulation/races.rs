@@ -37,8 +37,9 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
     let events = stage.history.events.lock();
     let kinds = events.iter().map(|(kind, _)| *kind);
     let since: Vec<_> = kinds.skip_while(|it| *it != EventKind::MigrationStarted).collect();
-    assert!(since.contains(&EventKind::MigrationDone), "{events:?}");
-    assert!(!since.contains(&EventKind::Failover), "{events:?}");
+    let done = since.iter().position(|it| *it == EventKind::MigrationDone);
+    let meanwhile = &since[..done.unwrap_or_else(|| panic!("{events:?}"))];
+    assert!(!meanwhile.contains(&EventKind::Failover), "{events:?}");
 }
 
 /// Replaces a migration's source master at every moment around the end of the migration, one moment in each run.

@@ -259,7 +259,14 @@ fn migration(view: &JobView) -> Option<(TroubleKind, Message)> {
             );
             Some((TroubleKind::MigrationFailed, text))
         }
-        (JobState::Starting | JobState::Running, Some(reason)) if minutes >= STALLED_MINUTES => {
+        (
+            JobState::Queued
+            | JobState::Starting
+            | JobState::Running
+            | JobState::Pausing
+            | JobState::Cancelling,
+            Some(reason),
+        ) if minutes >= STALLED_MINUTES => {
             let text = message!(
                 "status-under-way-min",
                 "{what} has been under way for {minutes} min: {reason}"

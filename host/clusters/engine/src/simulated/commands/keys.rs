@@ -27,7 +27,8 @@ const KEYED: [&str; 11] = [
 /// The key that decides which node of a cluster takes a command.
 pub(super) fn key_of<'a>(request: &Request<'a>) -> Option<&'a str> {
     match &*request.name {
-        "migrate" | "memory" => request.args.last().copied(),
+        "migrate" => request.args.last().copied(),
+        "memory" => request.args.get(1).copied(),
         name => request.args.first().copied().filter(|_| KEYED.contains(&name)),
     }
 }
@@ -49,7 +50,7 @@ impl Server {
                 let end = last.parse().map_or(text.len(), |it: usize| text.len().min(it + 1));
                 Reply::text(text.get(number(first)?..end).unwrap_or_default())
             }
-            ("memory", [_]) => value.map_or(Reply::Nil, |it| Reply::count(it.len() + 50)),
+            ("memory", [_, ..]) => value.map_or(Reply::Nil, |it| Reply::count(it.len() + 50)),
             ("set", [_, _]) if request.has("xx") && value.is_none() => {
                 self.process.counters.sets += 1;
                 Reply::Nil

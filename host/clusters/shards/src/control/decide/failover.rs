@@ -372,7 +372,7 @@ fn candidate_among<'a>(
              with its data: to promote it all the same, name it as \"preferred_node_id\"", addr = node.addr),
         None if shard.replicas().next().is_none() => message!("cluster-shard-no-replica", "shard {index} has no replica: add one"),
         None => message!("cluster-no-replica-shard-answers-follows", "no replica of shard {index} answers, follows the master and was ever seen with its data, \
-             migrated slots included"),
+             migrated slots included: start the master again, or give up what only it has with `portolan failover --force --to ID`"),
     })
 }
 

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use portolan_engine::{NodeError, NodeId, Role};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
@@ -15,12 +17,21 @@ use crate::migration::Job;
 use crate::model::{Cluster, Node, Shard};
 use crate::probed::ProbeResult;
 
-/// How long the replicas of a migration's target shard may take to get the last migrated keys.
-const CATCH_UP: Duration = Duration::from_secs(1);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+/// How long a replica of a migration's target shard may take to get the last migrated keys, and how long if it is
+/// making progress.
+const CATCH_UP: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+const LOOK_AGAIN: Duration = Duration::from_millis(2);
+
+/// How long to wait for a replica.
+#[derive(Clone, Copy)]
+pub(super) enum Patience {
+    /// Only while it makes progress, so that other migrations are not held up.
+    Brief,
+    Full,
+}
 
 impl Migrator<'_> {
-    /// Why a migration must not start towards a shard yet.
+    /// Why no step may start towards a shard yet: none of its replicas confirms that it has what its master has.
     pub(super) async fn lacks_replica(
         &self,
         cluster: &Cluster,
@@ -35,10 +46,78 @@ impl Migrator<'_> {
         let mut seen = replicas.iter().zip(probes);
         let follows =
             seen.any(|(node, seen)| !node.needs_resync && seen.is_ok_and(|it| it.is_linked));
-        (!follows).then(|| {
-            message!("cluster-no-replica-shard-follows-master", "no replica of shard {to} follows its master, so the keys would have one copy: it waits for one; \
-                 to go on without, cancel it and migrate with \"force\": true")
+        if !follows {
+            return Some(message!(
+                "cluster-no-replica-shard-follows-master",
+                "no replica of shard {to} follows its master, so the keys would have one copy: it waits for one; \
+                 to go on without, cancel it and migrate with \"force\": true"
+            ));
+        }
+        let master = cluster.shards[to].master()?;
+        // A replica that hears nothing calls itself linked, and is level with an idle master. The keys of the last step
+        // expose that. Without them, the master has to send something, unless a failover has begun since the cluster
+        // was read.
+        let is_idle = !job.steps.goes_on || job.terms.max_bytes_per_s.is_some();
+        if is_idle
+            && matches!(self.store.here(self.cluster_ref).await, Ok(Some(it)) if it.document.version == cluster.version)
+        {
+            // A user who may not prompt the replicas still gets the comparison of their positions.
+            let _ =
+                self.nodes.in_time(cluster, self.nodes.door(cluster).prompt_replicas(master)).await;
+        }
+        self.unconfirmed_by_replicas(cluster, to).await
+    }
+
+    /// Why a migration whose slots have all moved is not done yet: a replica of its target answers, and none confirms the
+    /// last step. Replicas that are down are a trouble of their own, and cannot replace their master.
+    pub(super) async fn lacks_last_copy(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        to: usize,
+    ) -> Option<Message> {
+        job.steps.unconfirmed.as_ref()?;
+        let probes = join_all(Vec::from_iter(
+            replicas(&cluster.shards[to]).into_iter().map(|node| self.nodes.probe(cluster, node)),
+        ));
+        probes.await.into_iter().find_map(Result::ok)?;
+        self.unconfirmed_by_replicas(cluster, to).await
+    }
+
+    async fn unconfirmed_by_replicas(&self, cluster: &Cluster, to: usize) -> Option<Message> {
+        let shard = &cluster.shards[to];
+        let master = shard.master()?;
+        let goal = match self.nodes.probe(cluster, master).await {
+            Ok(probe) => probe.sequence,
+            Err(error) => return Some(message!("{addr} {error}", addr = master.addr)),
+        };
+        (!self.any_reaches(cluster, shard, goal, Patience::Full).await).then(|| {
+            message!(
+                "cluster-no-replica-confirms",
+                "no replica of shard {to} confirms what {addr} has, so moved keys would have one copy: it waits for one",
+                addr = master.addr
+            )
         })
+    }
+
+    /// Whether a replica of the shard gets as far as the sequence number `goal`.
+    pub(super) async fn any_reaches(
+        &self,
+        cluster: &Cluster,
+        shard: &Shard,
+        goal: u64,
+        patience: Patience,
+    ) -> bool {
+        let mut reached = FuturesUnordered::new();
+        for node in replicas(shard) {
+            reached.push(self.reaches(cluster, shard, node, goal, patience));
+        }
+        while let Some(has_reached) = reached.next().await {
+            if has_reached {
+                return true;
+            }
+        }
+        false
     }
 
     /// Before slots get their new owner, finds out which of the target's replicas have the migrated keys. A replica
@@ -94,7 +173,8 @@ impl Migrator<'_> {
             }
             Err(_) => return (next, vec![]),
         };
-        let reached = replicas.iter().map(|node| self.reaches(cluster, shard, node, goal));
+        let reached =
+            replicas.iter().map(|node| self.reaches(cluster, shard, node, goal, Patience::Full));
         let reached = join_all(reached).await;
         // Probe the migration's target master again: it may have exited while its replicas were catching up.
         if source_has_keys && reached.contains(&false) {
@@ -124,8 +204,20 @@ impl Migrator<'_> {
         has_ended.then(|| message!("{addr} {error}", addr = target.addr))
     }
 
-    async fn reaches(&self, cluster: &Cluster, shard: &Shard, node: &Node, goal: u64) -> bool {
-        let deadline = Instant::now() + CATCH_UP;
+    async fn reaches(
+        &self,
+        cluster: &Cluster,
+        shard: &Shard,
+        node: &Node,
+        goal: u64,
+        patience: Patience,
+    ) -> bool {
+        let (began, mut last) = (Instant::now(), None);
+        let silence = match patience {
+            Patience::Brief => CATCH_UP.0 / 20,
+            Patience::Full => CATCH_UP.0,
+        };
+        let mut deadline = began + silence;
         while let Ok(probe) = self.nodes.probe(cluster, node).await {
             if node.needs_resync || !shard.is_followed_by(&probe) {
                 break;
@@ -133,15 +225,18 @@ impl Migrator<'_> {
             if probe.sequence >= goal && (probe.is_linked || node.has_synced) {
                 return true;
             }
+            if last.replace(probe.sequence).is_some_and(|it| it < probe.sequence) {
+                deadline = (Instant::now() + silence).min(began + CATCH_UP.1);
+            }
             if !probe.is_linked || Instant::now() > deadline {
                 break;
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(LOOK_AGAIN.max(began.elapsed() / 4)).await;
         }
         false
     }
 }
 
-fn replicas(shard: &Shard) -> Vec<&Node> {
+pub(super) fn replicas(shard: &Shard) -> Vec<&Node> {
     shard.nodes.iter().filter(|node| node.role == Role::Slave).collect()
 }

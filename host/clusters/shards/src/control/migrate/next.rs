@@ -8,7 +8,7 @@ use portolan_types::{Message, ToMessage as _, message};
 
 use super::Migrator;
 use super::write_forbidden::{Detour, detour};
-use crate::migration::{ImportProcess, Job, JobState};
+use crate::migration::{ImportProcess, Job, JobState, Step, Unconfirmed};
 use crate::model::{Cluster, Shard};
 
 /// The next step of a slot migration.
@@ -19,20 +19,13 @@ pub(super) enum NextStep {
     /// The migration cannot start yet, for this reason. Other migrations may go first.
     Postpone(Message),
     /// Ask the source shard's master to start the slot migration.
-    Start {
-        source: NodeId,
-        /// Whether the source or target node remembers an earlier migration of the same slots. If so, a node that
-        /// reports a finished migration may mean the earlier one, so that does not prove success.
-        was_there: bool,
-        /// Whether the migration's source master saves its topology to disk. That must be switched off during the
-        /// migration.
-        persists: bool,
-        /// The target master's node id, process id and sequence number, stored to detect its restart during the
-        /// migration. `None` while some members are too old to store them.
-        receiver: Option<ImportProcess>,
-    },
-    /// Set the migration to this state.
-    State(JobState),
+    Start(Box<Start>),
+    /// The source has accepted the request to send the slots.
+    Accepted,
+    /// No slot of the step is in transit any more, and those that have not moved are left for a later step.
+    EndStep,
+    /// The migration is complete.
+    Done,
     /// All slots have arrived, but the Kvrocks target still refuses writes to this range, because it once sent the
     /// range away. That ban must be lifted next.
     WriteForbidden(SlotRange),
@@ -52,6 +45,24 @@ pub(super) enum NextStep {
     GiveUp(Message),
 }
 
+/// What is stored before the source is asked to send slots.
+#[derive(Debug)]
+pub(super) struct Start {
+    pub(super) source: NodeId,
+    /// Whether the source or target node remembers an earlier migration of the same slots. If so, a node that
+    /// reports a finished migration may mean the earlier one, so that does not prove success.
+    pub(super) was_there: bool,
+    /// Whether the migration's source master saves its topology to disk. That must be switched off during the
+    /// migration.
+    pub(super) persists: bool,
+    /// The target master's node id, process id and sequence number, stored to detect its restart during the
+    /// migration. `None` while some members are too old to store them.
+    pub(super) receiver: Option<ImportProcess>,
+    /// `None` while some members are too old to store steps.
+    pub(super) step: Option<Step>,
+    pub(super) unconfirmed: Option<Unconfirmed>,
+}
+
 impl NextStep {
     fn moving(slots: SlotSet, from: usize, to: usize) -> Self {
         Self::Move { slots, from, to, keys: None }
@@ -59,10 +70,10 @@ impl NextStep {
 }
 
 /// The source and the target of a migration.
-struct Endpoints {
-    transfer: Transfer,
-    from: usize,
-    to: usize,
+pub(super) struct Endpoints {
+    pub(super) transfer: Transfer,
+    pub(super) from: usize,
+    pub(super) to: usize,
 }
 
 impl Endpoints {
@@ -72,16 +83,19 @@ impl Endpoints {
 }
 
 impl Migrator<'_> {
-    pub(super) async fn next(&self, cluster: &Cluster, job: &Job) -> NextStep {
+    pub(super) async fn next(&self, cluster: &Cluster, job: &Job, now_ms: u64) -> NextStep {
         let Some(to) = cluster.index_of(job.target) else {
             return NextStep::GiveUp(message!(
                 "cluster-target-shard-no-longer-exists",
                 "the target shard no longer exists"
             ));
         };
-        let remaining = cluster.remaining_slots(job.slots, to);
-        let Some(part) = remaining.ranges().first().copied() else {
+        if cluster.remaining_slots(job.slots, to).is_empty() {
             return self.finish(cluster, job, to).await;
+        }
+        let Some(part) = cluster.remaining_slots(job.in_flight(), to).ranges().first().copied()
+        else {
+            return NextStep::EndStep;
         };
         let Some(from) = cluster.owner(part) else {
             return NextStep::GiveUp(message!(
@@ -99,7 +113,7 @@ impl Migrator<'_> {
                 "source or target has no master"
             ));
         };
-        let transfer = match self.nodes.transfer(cluster, job, part, source, target) {
+        let transfer = match self.nodes.transfer(cluster, job.attempts, part, source, target) {
             Ok(transfer) => transfer,
             Err(error) => return NextStep::Retry(error.to_message()),
         };
@@ -129,10 +143,9 @@ impl Migrator<'_> {
                     target_addr = target.addr
                 ))
             }
-            JobState::Queued => self.prepare(cluster, job, &ends).await,
+            JobState::Queued => self.prepare(cluster, job, &ends, now_ms).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
-            JobState::Cancelling => self.stop(cluster, &ends, JobState::Cancelled).await,
-            JobState::Pausing => self.stop(cluster, &ends, JobState::Paused).await,
+            JobState::Cancelling | JobState::Pausing => self.stop(cluster, &ends).await,
             _ => self.poll(cluster, job, &ends).await,
         };
         // If slots move one by one, those that moved before the failure stay where they are.
@@ -170,75 +183,12 @@ impl Migrator<'_> {
         next
     }
 
-    /// Checks what the source and the target remember of earlier migrations, before this one starts.
-    async fn prepare(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
-        let Endpoints { transfer, from, to } = ends;
-        let engine = self.nodes.engine(cluster);
-        let was_there = match arrived(engine, job, ends).await {
-            Ok(Arrived::Now(next)) => return next,
-            Ok(Arrived::Not { was_there }) => was_there,
-            Err(reason) => return NextStep::Retry(reason),
-        };
-        // Wait for a change of master to finish. A Redis master is paused while it hands over, and aborts if its slots
-        // change meanwhile.
-        let is_changing =
-            |shard: &Shard| shard.handover.is_some() || shard.is_switching && cluster.uses_gossip();
-        if let Some(index) = [from, to].into_iter().find(|at| is_changing(&cluster.shards[**at])) {
-            return NextStep::Wait(message!(
-                "cluster-shard-changing-master",
-                "shard {index} is changing its master"
-            ));
-        }
-        if job.receiver.is_some() {
-            return NextStep::Postpone(message!(
-                "cluster-shard-not-said-what-become",
-                "shard {to} has not said what has become of the last attempt"
-            ));
-        }
-        for index in [from, to] {
-            if let Some(reason) = self.unchecked(cluster, *index).await {
-                return NextStep::Postpone(reason);
-            }
-        }
-        if let Some(reason) = self.outdated(cluster, *from).await {
-            return NextStep::Postpone(reason);
-        }
-        if let Some(reason) = self.unready(cluster, *to).await {
-            return NextStep::Postpone(reason);
-        }
-        if let Some(reason) = self.lacks_replica(cluster, job, *to).await {
-            return NextStep::Postpone(reason);
-        }
-        if let Some((source, target)) =
-            cluster.shards[*from].master().zip(cluster.shards[*to].master())
-        {
-            match self.nodes.prepare_target(cluster, source, target).await.map(|it| it.refusal) {
-                Ok(None) => {}
-                Ok(Some(refusal)) => return NextStep::GiveUp(refusal),
-                Err(error) => return NextStep::Postpone(error.to_message()),
-            }
-        }
-        let asked = async {
-            let was_sent = engine.was_sent(transfer).await?;
-            Ok::<_, NodeError>((was_sent, engine.persists_topology(&transfer.source).await?))
-        };
-        match asked.await {
-            Ok((was_sent, persists)) => NextStep::Start {
-                source: transfer.source_id.clone(),
-                was_there: was_there || was_sent,
-                persists: persists && self.store.is_upgraded(),
-                receiver: self.receiver(cluster, *to).await,
-            },
-            Err(error) => NextStep::Wait(message!("{addr} {error}", addr = transfer.source.addr)),
-        }
-    }
-
     async fn start(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
         let engine = self.nodes.engine(cluster);
         // A previous leader may have started the migration and died before it stored that.
         match arrived(engine, job, ends).await {
             Ok(Arrived::Now(next)) => return next,
-            Ok(Arrived::Not { .. }) => {}
+            Ok(Arrived::Not) => {}
             Err(reason) => return NextStep::Retry(reason),
         }
         if let Some(reason) = self.unchecked(cluster, ends.from).await {
@@ -251,12 +201,14 @@ impl Migrator<'_> {
                 door.persist_topology(volatile, false).await?;
             }
             if engine.forgets_open_slots(&ends.transfer.source).await? {
-                self.keep_replicas_from_elections(cluster, ends.from).await;
+                self.keep_replicas_from_elections(cluster, job, ends.from).await;
             }
+            // If the TTLs cannot be read, all collections are inspected when they have arrived.
+            let _ = self.note_ttls(cluster, job, &ends.transfer).await;
             door.migrate(&ends.transfer).await
         };
         let started = match asked.await {
-            Ok(Started::Accepted) => return NextStep::State(JobState::Running),
+            Ok(Started::Accepted) => return NextStep::Accepted,
             Ok(started) => started,
             // Just wait if the migration's source master is down: a failover will replace it.
             Err(error) if error.is_absence() => {
@@ -276,7 +228,7 @@ impl Migrator<'_> {
             None => false,
         };
         match (started, status) {
-            (Started::Busy, _) if is_ours => NextStep::State(JobState::Running),
+            (Started::Busy, _) if is_ours => NextStep::Accepted,
             (Started::Busy, _) => NextStep::Retry(message!(
                 "cluster-busy-another-migration",
                 "{source} is busy with another migration"
@@ -400,7 +352,7 @@ impl Migrator<'_> {
             None => {
                 message!(
                     "cluster-no-longer-knows-migration",
-                    "{source} no longer knows of the migration: it was restarted or replaced"
+                    "{source} no longer knows of the migration: it or the target was restarted or replaced"
                 )
             }
         };
@@ -449,7 +401,7 @@ impl Migrator<'_> {
     }
 
     /// Stops a migration. Slots that have moved stay where they are.
-    async fn stop(&self, cluster: &Cluster, ends: &Endpoints, then: JobState) -> NextStep {
+    async fn stop(&self, cluster: &Cluster, ends: &Endpoints) -> NextStep {
         let Endpoints { transfer, from, to } = ends;
         let source = &transfer.source.addr;
         match self.nodes.door(cluster).stop(transfer).await {
@@ -471,14 +423,24 @@ impl Migrator<'_> {
             Ok(moved) => moved,
             Err(reason) => return NextStep::Wait(reason),
         };
-        if moved.is_empty() { NextStep::State(then) } else { NextStep::moving(moved, *from, *to) }
+        if moved.is_empty() { NextStep::EndStep } else { NextStep::moving(moved, *from, *to) }
     }
 
-    /// The last step of a migration, once all slots have their new owner: checks that the owner accepts writes to them.
+    /// The last step of a migration, once all slots have their new owner: checks that a replica has them, and that
+    /// the owner accepts writes to them.
     async fn finish(&self, cluster: &Cluster, job: &Job, to: usize) -> NextStep {
-        let done = NextStep::State(JobState::Done);
-        if job.slot_only || job.slots_done == 0 {
+        let done = NextStep::Done;
+        if job.slots_done == 0 {
             return done;
+        }
+        if job.state == JobState::Queued {
+            let reason = match self.uncounted(cluster, job, to).await {
+                None => self.lacks_last_copy(cluster, job, to).await,
+                reason => reason,
+            };
+            if let Some(reason) = reason {
+                return NextStep::Postpone(reason);
+            }
         }
         let master = cluster.shards[to].master();
         let Some(Ok(access)) = master.map(|master| self.nodes.access(cluster, master)) else {
@@ -496,14 +458,18 @@ impl Migrator<'_> {
 }
 
 /// Whether migrated slots have reached their target shard, whatever the source master reports.
-enum Arrived {
+pub(super) enum Arrived {
     Now(NextStep),
-    Not { was_there: bool },
+    Not,
 }
 
 /// Asks the target whether the slots have arrived. Sending arrived slots again would overwrite what was written to them
 /// since.
-async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arrived, Message> {
+pub(super) async fn arrived(
+    engine: &dyn Engine,
+    job: &Job,
+    ends: &Endpoints,
+) -> Result<Arrived, Message> {
     let arrival = engine.arrival(&ends.transfer).await.map_err(|error| {
         let target = &ends.transfer.target.addr;
         message!(
@@ -516,11 +482,13 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
     let is_current = job.state.is_under_way()
         || arrival == Arrival::Remembered
             && job.started_at_ms.is_some()
+            // Between two steps, no attempt at these slots has been made.
+            && (job.steps.current.is_some() || job.steps.are_unused())
             && engine.was_sent(&ends.transfer).await == Ok(true);
     Ok(match arrival {
         Arrival::Served => Arrived::Now(ends.all()),
         Arrival::Remembered if is_current && !job.was_there => Arrived::Now(ends.all()),
-        arrival => Arrived::Not { was_there: arrival == Arrival::Remembered },
+        _ => Arrived::Not,
     })
 }
 

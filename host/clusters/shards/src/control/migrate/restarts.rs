@@ -4,6 +4,7 @@
 //! the source and the target of a Kvrocks migration restart, the outcome is unknown and the migration is repeated. That
 //! overwrites any writes that the target accepted for the slots, so an event reports them as possibly lost.
 
+use futures_util::future::join_all;
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{ClusterState, MigrationState, Role};
@@ -16,7 +17,7 @@ use crate::error::ShardsError;
 use crate::events::writes_lost;
 use crate::keys;
 use crate::migration::{ImportProcess, Job, Migrations};
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 
 impl Migrator<'_> {
     /// Returns why a migration must wait, if the shard's master is new or has restarted and the leader has not yet
@@ -36,15 +37,16 @@ impl Migrator<'_> {
         readings.unchecked(master, &probe)
     }
 
-    /// Returns a reason to delay a migration if its Kvrocks source node has an old topology. That node still thinks
-    /// that it owns the slots that it last sent away. Starting another migration would unblock writes to them.
+    /// Returns a reason to delay a migration if one of its Kvrocks masters has an old topology. A source still thinks
+    /// that it owns the slots that it last sent away, and another migration would unblock writes to them. Either end
+    /// would forget the step if the topology reached it just as the step ends.
     pub(super) async fn outdated(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
         let state = self.nodes.probe(cluster, master).await.ok()?.cluster_state;
         matches!(state, ClusterState::At(version) if version < cluster.version).then(|| {
             message!(
                 "cluster-source-lacks-topology",
-                "its source {addr} does not have the current topology yet",
+                "{addr} does not have the current topology yet",
                 addr = master.addr
             )
         })
@@ -54,14 +56,28 @@ impl Migrator<'_> {
     /// explains why the migration must wait.
     pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| cluster.uses_gossip())?;
-        let probe = self.nodes.probe(cluster, master).await.ok()?;
-        probe.is_cluster_down.then(|| {
-            message!(
+        let addr = &master.addr;
+        if self.nodes.probe(cluster, master).await.ok()?.is_cluster_down {
+            return Some(message!(
                 "cluster-target-answers-clusterdown",
-                "its target {addr} answers CLUSTERDOWN",
-                addr = master.addr
-            )
-        })
+                "its target {addr} answers CLUSTERDOWN"
+            ));
+        }
+        // A master that has not met the new owner of a slot finds that slot unserved, and answers CLUSTERDOWN.
+        let is_new = cluster.shards[index].slots.is_empty();
+        let others =
+            Vec::from_iter(cluster.shards.iter().filter_map(Shard::master).filter(|_| is_new));
+        let views =
+            join_all(Vec::from_iter(others.iter().map(|it| self.nodes.peers(cluster, it)))).await;
+        let (other, _) = others
+            .iter()
+            .zip(views)
+            .find(|(_, peers)| !peers.is_empty() && peers.iter().all(|it| it.id != master.id))?;
+        Some(message!(
+            "cluster-master-not-know-target",
+            "{other} does not know its target {addr} yet",
+            other = other.addr
+        ))
     }
 
     /// Clears leftover *importing* states at the target by sending it the topology, so that a new migration does not
@@ -85,9 +101,17 @@ impl Migrator<'_> {
     /// replica would serve a half-moved slot as if it had all keys. When Portolan promotes a replica itself, it
     /// restores the slot's MIGRATING state. The replicas may take part again once they get a topology after the
     /// migration.
-    pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
+    pub(super) async fn keep_replicas_from_elections(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        index: usize,
+    ) {
         let nodes = cluster.shards[index].nodes.iter();
-        for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
+        let is_due = |it: &&Node| {
+            it.role == Role::Slave && !(it.is_kept_from_elections && job.slots_done > 0)
+        };
+        for replica in nodes.filter(is_due).filter(|_| self.store.is_upgraded()) {
             // Ignore a failure to disable the replica's automatic failover. At worst it is promoted during the
             // migration, and keys that then exist at both shards are reported as conflicts.
             let _ = self.nodes.keep_from_elections(self.cluster_ref, cluster, replica, true).await;
@@ -116,12 +140,12 @@ impl Migrator<'_> {
         next: &NextStep,
     ) -> bool {
         let has_failed = async {
-            let (from, to) = job.ends(cluster).filter(|_| job.state.is_under_way())?;
-            let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
-            let transfer = self.nodes.transfer(cluster, job, job.slots, source, target).ok()?;
+            let (_, transfer) =
+                self.transfer_of(cluster, job).filter(|_| job.state.is_under_way())?;
             let last = self.nodes.door(cluster).poll_migration(&transfer);
             let last = self.nodes.in_time(cluster, last).await.ok()??;
-            let is_ours = job.source.as_ref() == Some(&source.id) && last.slots == job.slots;
+            let is_ours =
+                job.source.as_ref() == Some(&transfer.source_id) && last.slots == transfer.slots;
             Some(is_ours && last.state == MigrationState::Failed)
         };
         match next {
@@ -157,13 +181,16 @@ impl Migrator<'_> {
                 continue;
             }
             let writes = is.sequence.saturating_sub(was.sequence);
-            if (&is.id, &is.process) != (&was.id, &was.process) && writes > 0 {
+            // A master that was replaced and has taken over again has forgotten the slots, too.
+            let was_replaced =
+                job.steps.current.is_some_and(|it| cluster.shards[to].forks.newest() > it.version);
+            if (was_replaced || (&is.id, &is.process) != (&was.id, &was.process)) && writes > 0 {
                 let cause = message!(
                     "cluster-both-ends-migration-restarted-replaced",
-                    "both ends of migration {id} were restarted or replaced; if the slots {slots} had just arrived, what \
-                     the target accepted for them is lost; otherwise nothing is lost",
+                    "the target of migration {id} was restarted or replaced, and its source did not report how the attempt \
+                     ended; if the slots {slots} had just arrived, what the target accepted for them is lost; otherwise nothing is lost",
                     id = job.id,
-                    slots = job.slots
+                    slots = job.in_flight()
                 );
                 events.push(writes_lost(
                     to,

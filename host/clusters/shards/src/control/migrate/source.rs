@@ -61,7 +61,7 @@ impl Migrator<'_> {
             _ => return None,
         };
         let mut unanswered = self.unanswered.lock();
-        let key = (job.id, job.started_at_ms);
+        let key = (job.id, job.attempted_at_ms());
         let since =
             unanswered.filter(|(of, _)| *of == key).map_or_else(Instant::now, |(_, since)| since);
         *unanswered = Some((key, since));
@@ -94,9 +94,7 @@ impl Migrator<'_> {
         if !matches!(next, NextStep::Move { .. }) || job.slot_only || cluster.uses_gossip() {
             return None;
         }
-        let target = cluster.shards[cluster.index_of(job.target)?].master()?;
-        let transfer =
-            self.nodes.transfer(cluster, job, job.slots, source(cluster, job)?, target).ok()?;
+        let (_, transfer) = self.transfer_of(cluster, job)?;
         let was_sent = self.nodes.engine(cluster).was_sent(&transfer);
         if self.nodes.in_time(cluster, was_sent).await == Ok(true)
             || self.is_withheld(cluster, job).await
@@ -108,8 +106,8 @@ impl Migrator<'_> {
             "{addr} does not confirm that it has sent the slots {slots}: writes to them that it has accepted since their \
              keys left are missing at {target_addr}",
             addr = transfer.source.addr,
-            slots = job.slots,
-            target_addr = target.addr
+            slots = transfer.slots,
+            target_addr = transfer.target.addr
         );
         Some((EventKind::Conflict, text))
     }
@@ -147,7 +145,7 @@ impl Migrator<'_> {
         queue: &Migrations,
     ) -> Result<bool, ShardsError> {
         let cluster = &stored.document;
-        let under_way = || queue.jobs.iter().filter(|job| job.state.is_under_way());
+        let under_way = || queue.jobs.iter().filter(|job| job.is_running());
         let volatile = cluster.nodes().map(|(_, node)| node).filter(|node| node.is_volatile);
         let volatile: Vec<&Node> = volatile.collect();
         *self.restored_at.lock() = volatile.is_empty().then_some(stored.modified);

@@ -62,6 +62,7 @@ impl Driver {
                     target: (shard + 1 + self.below(count - 1)) % count,
                     slot_only: self.defect == Some(Defect::KeysStayBehind),
                     force,
+                    ..MigrationRequest::default()
                 };
                 Operation::Migrate(self.some_slots(cluster, shard)?, request)
             }
@@ -127,8 +128,8 @@ impl Operation {
             Self::FailOver { shard, force } => {
                 fail_over(stage, cluster.shards[shard].id, shard, force).await?;
             }
-            Self::Migrate(slots, request) => {
-                shards.migrator.migrate_slots(ns, name, &[slots], request).await?;
+            Self::Migrate(slots, ref request) => {
+                shards.migrator.migrate_slots(ns, name, &[slots], request.clone()).await?;
             }
             Self::ChangeMigration(id, action) => {
                 shards.migrator.change_migration(ns, name, id, action).await?;

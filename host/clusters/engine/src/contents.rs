@@ -1,0 +1,80 @@
+//! What the slots of a migration hold, as measured at its source before they move.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// When measuring a range of slots may end.
+#[derive(Debug, Clone, Copy)]
+pub enum Depth {
+    /// Measures whole slots from the start of the range, until they have this many keys or bytes.
+    Step { keys: u64, bytes: u64 },
+    /// Covers the whole range. What is not measured by this time is estimated from what was.
+    Until(Instant),
+}
+
+impl Depth {
+    /// Measures every key of the range.
+    pub const ALL: Self = Self::Step { keys: u64::MAX, bytes: u64::MAX };
+
+    pub(crate) fn is_reached_by(self, keys: u64, bytes: u64) -> bool {
+        matches!(self, Self::Step { keys: most_keys, bytes: most_bytes } if keys >= most_keys || bytes >= most_bytes)
+    }
+
+    pub(crate) fn is_late(self) -> bool {
+        matches!(self, Self::Until(deadline) if Instant::now() >= deadline)
+    }
+}
+
+/// The keys of a range of slots.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// The slots that have keys, in ascending order.
+    pub filled: Vec<SlotContents>,
+    /// The first slot that was left out because the [`Depth::Step`] was reached.
+    pub left_from: Option<u16>,
+    /// Whether some figures are extrapolated from other keys.
+    pub is_estimate: bool,
+}
+
+/// The keys of one slot.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SlotContents {
+    pub slot: u16,
+    pub keys: u64,
+    /// The memory (Redis, Valkey) or the uncompressed storage (Kvrocks) that the keys take.
+    pub bytes: u64,
+    /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`].
+    pub stall: Duration,
+    /// Only for Kvrocks: whether one of the keys is a stream.
+    pub has_stream: bool,
+    /// Only for Kvrocks: the type of a key that [`Method::Commands`] would drop.
+    pub unsendable: Option<String>,
+    /// Only for Kvrocks: the keys whose elements are stored apart from their header. They are listed only for a
+    /// [`Depth::Step`].
+    pub collections: Vec<Vec<u8>>,
+}
+
+/// How the keys of a migration travel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    /// The servers move the slots in the background, whatever the types and sizes of their keys.
+    Native,
+    /// Like `Native`, once Portolan has set `migrate-type raw-key-value` at the Kvrocks source.
+    NativeOnceSet,
+    /// `MIGRATE` moves each key in one piece, and neither master serves anybody meanwhile. The other nodes declare a
+    /// master failed after `node_timeout`.
+    KeyByKey { node_timeout: Option<Duration> },
+    /// Kvrocks replays the keys as commands, and drops those for whose type it has no command.
+    Commands,
+}
+
+/// The remaining life of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ttl {
+    /// The key does not exist.
+    Gone,
+    Left(Duration),
+    /// The key has no TTL.
+    Endless,
+}

@@ -1,0 +1,242 @@
+//! Measures the keys of slots. Kvrocks has no figures for a slot, but `SCAN` returns its keys in the order of their
+//! slots.
+
+use redis::{Cmd, Pipeline, Value};
+
+use super::Kvrocks;
+use super::collections::{Collection, has_commands, is_one_entry, keyed};
+use crate::contents::{Contents, Depth, SlotContents};
+use crate::keyslot::slot_of;
+use crate::link::command;
+use crate::names::NodeAddr;
+use crate::node::{NodeAccess, NodeError};
+use crate::slots::SlotRange;
+
+/// How many keys one `SCAN` asks for.
+const PAGE: &str = "500";
+/// How many collections one request samples, and how many elements of each.
+const SAMPLED_AT_ONCE: usize = 64;
+const SAMPLES: u64 = 4;
+/// The bytes that Kvrocks stores with each key and each element, beside the key's name: about its namespace, slot,
+/// version and RocksDB's own sequence number.
+const ENTRY_BYTES: u64 = 32;
+/// The size that is assumed for a key whose type has neither a length nor `DISK USAGE`. It is that of a HyperLogLog.
+const ASSUMED_BYTES: u64 = 12 << 10;
+/// The cursor at which a scan begins, and which ends it.
+const START: &[u8] = b"0";
+/// A `SCAN` for a prefix looks at 50 slots and then returns a cursor. With a prefix that no key has, it skips them.
+const NO_KEY: &[u8] = b"\xff\xffportolan*";
+
+/// The cursor from which the last measurement began, and its node. The next step of a migration begins nearby.
+pub(super) type LastCursor = Option<(NodeAddr, Vec<u8>)>;
+
+type Page = (Vec<u8>, Vec<Vec<u8>>);
+
+impl Kvrocks {
+    /// Implements [`Engine::contents`](crate::Engine::contents).
+    pub(super) async fn measure(
+        &self,
+        node: &NodeAccess,
+        slots: SlotRange,
+        depth: Depth,
+    ) -> Result<Contents, NodeError> {
+        let mut cursor = self.cursor_before(node, slots.first()).await?;
+        let (mut contents, mut keys, mut bytes) = (Contents::default(), 0, 0);
+        let mut last_slot = 0;
+        loop {
+            let (next, mut page): Page = self.slow_links.ask(node, &scan(&cursor, PAGE)).await?;
+            // The server keeps a limited number of cursors, and begins again for one that it has forgotten.
+            if page.first().is_some_and(|key| slot_of(key) < last_slot) {
+                (contents, keys, bytes) = (Contents::default(), 0, 0);
+            }
+            last_slot = page.last().map_or(last_slot, |key| slot_of(key));
+            page.retain(|key| (slots.first()..=slots.last()).contains(&slot_of(key)));
+            for key in self.measure_keys(node, page, &mut contents.is_estimate).await? {
+                if contents.filled.last().is_none_or(|it| it.slot != key.slot) {
+                    if depth.is_reached_by(keys, bytes) {
+                        return Ok(Contents { left_from: Some(key.slot), ..contents });
+                    }
+                    contents
+                        .filled
+                        .push(SlotContents { slot: key.slot, ..SlotContents::default() });
+                }
+                (keys, bytes) = (keys + 1, bytes + key.bytes);
+                if let Some(slot) = contents.filled.last_mut() {
+                    add(slot, key, depth);
+                }
+            }
+            if next == START || next == cursor || last_slot > slots.last() {
+                return Ok(contents);
+            }
+            if depth.is_late() && keys > 0 {
+                let seen = u64::from(last_slot - slots.first()) + 1;
+                let (keys, bytes) = (keys.div_ceil(seen), bytes.div_ceil(seen));
+                let rest = last_slot + 1..=slots.last();
+                contents.filled.extend(rest.map(|slot| SlotContents {
+                    slot,
+                    keys,
+                    bytes,
+                    ..SlotContents::default()
+                }));
+                return Ok(Contents { is_estimate: true, ..contents });
+            }
+            cursor = next;
+        }
+    }
+
+    /// A cursor shortly before the keys of `slot`. A cursor is used only if a key of an earlier slot follows it, so a
+    /// stale one cannot skip a key of `slot`.
+    async fn cursor_before(&self, node: &NodeAccess, slot: u16) -> Result<Vec<u8>, NodeError> {
+        let kept =
+            self.cursor.lock().clone().filter(|(at, _)| *at == node.addr).map(|(_, cursor)| cursor);
+        let (mut found, mut tried) = (START.to_vec(), kept.unwrap_or_else(|| START.to_vec()));
+        let mut reached = None;
+        loop {
+            let mut commands = Pipeline::new();
+            commands
+                .add_command(scan(&tried, "1"))
+                .add_command(scan(&tried, "1"))
+                .arg("MATCH")
+                .arg(NO_KEY);
+            let ((_, first), (further, _)): (Page, Page) =
+                self.slow_links.ask_all(node, &commands).await?;
+            let at = first.first().map(|key| slot_of(key)).filter(|at| *at < slot);
+            if at > reached {
+                (found, tried, reached) = (tried, further, at);
+            } else if reached.is_none() && tried != START {
+                tried = START.to_vec();
+            } else {
+                *self.cursor.lock() = Some((node.addr.clone(), found.clone()));
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Measures keys. A string takes one command, and only the other keys are asked for their type.
+    async fn measure_keys(
+        &self,
+        node: &NodeAccess,
+        names: Vec<Vec<u8>>,
+        is_estimate: &mut bool,
+    ) -> Result<Vec<Key>, NodeError> {
+        let lengths =
+            self.answers(node, names.iter().map(|name| keyed("STRLEN", name)).collect()).await?;
+        let mut keys = Vec::from_iter(names.into_iter().zip(&lengths).map(|(name, length)| Key {
+            slot: slot_of(&name),
+            bytes: name.len() as u64 + ENTRY_BYTES + number(length).unwrap_or(0),
+            type_name: number(length).map_or_else(String::new, |_| "string".to_owned()),
+            has_groups: false,
+            name,
+        }));
+        let mut others = Vec::from_iter(keys.iter_mut().filter(|it| it.type_name.is_empty()));
+        for chunk in others.chunks_mut(SAMPLED_AT_ONCE) {
+            let mut commands = Pipeline::new();
+            for key in chunk.iter() {
+                commands.add_command(keyed("TYPE", &key.name));
+            }
+            let types: Vec<String> = self.slow_links.ask_all(node, &commands).await?;
+            let mut commands = vec![];
+            for (key, type_name) in chunk.iter_mut().zip(types) {
+                key.type_name = type_name;
+                commands.extend(key.size_commands());
+            }
+            let answers = self.answers(node, commands).await?;
+            for (key, answers) in chunk.iter_mut().zip(answers.as_chunks().0) {
+                let bytes = key.size_from(answers);
+                *is_estimate |= bytes.is_none() && key.type_name != "hyperloglog";
+                key.bytes += bytes.unwrap_or(ASSUMED_BYTES);
+            }
+            let streams = Vec::from_iter(chunk.iter_mut().filter(|it| it.type_name == "stream"));
+            let groups = Vec::from_iter(
+                streams.iter().map(|it| redis::cmd("XINFO").arg("GROUPS").arg(&it.name).clone()),
+            );
+            for (stream, groups) in streams.into_iter().zip(self.answers(node, groups).await?) {
+                stream.has_groups = groups.as_sequence().is_some_and(|it| !it.is_empty());
+            }
+        }
+        Ok(keys)
+    }
+
+    /// The answer to each command, errors included.
+    async fn answers(
+        &self,
+        node: &NodeAccess,
+        commands: Vec<Cmd>,
+    ) -> Result<Vec<Value>, NodeError> {
+        if commands.is_empty() {
+            return Ok(vec![]);
+        }
+        let mut all = Pipeline::new();
+        for command in commands {
+            all.add_command(command);
+        }
+        self.slow_links.ask_all(node, all.ignore_errors()).await
+    }
+}
+
+struct Key {
+    name: Vec<u8>,
+    slot: u16,
+    type_name: String,
+    /// Whether the key is a stream with consumer groups, which no command of a migration can send.
+    has_groups: bool,
+    bytes: u64,
+}
+
+impl Key {
+    /// The two commands whose answers give the size of the key's value.
+    fn size_commands(&self) -> [Cmd; 2] {
+        let name = &self.name[..];
+        if let Some(collection) = Collection::named(&self.type_name) {
+            return [collection.length(name), collection.first(name, SAMPLES)];
+        }
+        let mut on_disk = command(&["DISK", "USAGE"]);
+        on_disk.arg(name);
+        let mut own = match self.type_name.as_str() {
+            "ReJSON-RL" => command(&["JSON.DEBUG", "MEMORY"]),
+            "MBbloom--" => command(&["BF.INFO"]),
+            _ => command(&["EXISTS"]),
+        };
+        own.arg(name).arg((self.type_name == "MBbloom--").then_some("SIZE"));
+        [on_disk, own]
+    }
+
+    /// The size of the key's value; `None` if the server does not tell.
+    fn size_from(&self, [one, other]: &[Value; 2]) -> Option<u64> {
+        let Some(collection) = Collection::named(&self.type_name) else {
+            let has_own = ["ReJSON-RL", "MBbloom--", "none"].contains(&self.type_name.as_str());
+            return number(one).filter(|it| *it > 0).or(number(other).filter(|_| has_own));
+        };
+        let (sampled, bytes) = collection.elements(other);
+        let element = bytes / sampled.max(1) + self.name.len() as u64 + ENTRY_BYTES;
+        // A sorted set stores each member twice, once by name and once by score.
+        let copies = if collection == Collection::SortedSet { 2 } else { 1 };
+        Some(number(one)?.saturating_mul(element * copies))
+    }
+}
+
+fn add(slot: &mut SlotContents, key: Key, depth: Depth) {
+    (slot.keys, slot.bytes) = (slot.keys + 1, slot.bytes + key.bytes);
+    slot.has_stream |= key.type_name == "stream";
+    if matches!(depth, Depth::Step { .. }) && !is_one_entry(&key.type_name) {
+        slot.collections.push(key.name);
+    }
+    if key.has_groups || !has_commands(&key.type_name) {
+        slot.unsendable = Some(key.type_name);
+    }
+}
+
+fn scan(cursor: &[u8], count: &str) -> Cmd {
+    let mut scan = keyed("SCAN", cursor);
+    scan.arg("COUNT").arg(count);
+    scan
+}
+
+/// An integer, also as the only element of a list.
+fn number(value: &Value) -> Option<u64> {
+    match value {
+        Value::Int(number) => u64::try_from(*number).ok(),
+        Value::Array(values) if values.len() == 1 => number(&values[0]),
+        _ => None,
+    }
+}
