@@ -73,6 +73,19 @@ async fn a_migration_waits_while_the_replica_is_cut_off_and_then_goes_on(flavour
     scene.has_lost_nothing().await;
 }
 
+// Valkey would delete the keys when it promotes such a replica.
+on_servers!(a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing: valkey);
+async fn a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing(flavour: Flavour) {
+    let scene = apart(flavour).await;
+    let (target, replica) = (&scene.nodes[TARGET], &scene.nodes[ITS_REPLICA]);
+    target.cut_gossip_with(replica);
+    let id = scene.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
+    is_held_back(&scene, id).await;
+    replica.caught_up_with(target).await;
+    let moved = target.keys().await.len();
+    assert!((1..=KEYS_OF_A_STEP).contains(&moved), "{moved} keys have moved");
+}
+
 /// Starts a migration, and cuts the target from its replica after the first step has begun and before it ends.
 async fn cut_within_a_step(scene: &Scene) -> u64 {
     let source = &scene.nodes[SOURCE];

@@ -229,6 +229,16 @@ impl RedisServer {
         network.cut(host, other.place().1);
     }
 
+    /// Loses the gossip between two servers for good. Replication goes on.
+    pub fn cut_gossip_with(&self, other: &Self) {
+        for (from, to) in [(self, other), (other, self)] {
+            let (network, host) = from.place();
+            let mut bus: SocketAddr = to.addr().parse().expect("it has an IP address");
+            bus.set_port(bus.port() + BUS_OFFSET);
+            network.block(host, bus);
+        }
+    }
+
     /// Ends [`Self::cut_from`].
     pub fn reconnect_to(&self, other: &Self) {
         let (network, host) = self.place();

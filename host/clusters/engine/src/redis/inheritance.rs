@@ -79,12 +79,13 @@ impl Redis {
             for slot in late.iter() {
                 // Assign the slot with `SETSLOT IMPORTING` and then `SETSLOT NODE`. That sequence raises the node's
                 // configuration epoch, so that the other nodes accept its claim on the slot.
-                self.links
-                    .run(
-                        node,
-                        [set_slot(slot, "IMPORTING", &other.id), set_slot(slot, "NODE", &me.id)],
-                    )
-                    .await?;
+                let claim =
+                    [set_slot(slot, "IMPORTING", &other.id), set_slot(slot, "NODE", &me.id)];
+                match self.links.run(node, claim).await {
+                    // A concurrent topology update has just assigned the slot.
+                    Err(NodeError::Refused(reason)) if reason.contains("already the owner") => {}
+                    claimed => claimed?,
+                }
                 pushed = Pushed::Changed;
             }
         }

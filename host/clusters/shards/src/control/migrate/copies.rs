@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use portolan_engine::{NodeError, NodeId, Role};
+use portolan_engine::{NodeError, NodeId, Peer, Role, SlotSet};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
@@ -28,6 +28,21 @@ pub(super) enum Patience {
     /// Only while it makes progress, so that other migrations are not held up.
     Brief,
     Full,
+}
+
+/// What a replica needs to count as a copy of moved keys.
+pub(super) struct Goal {
+    /// The master's sequence number after the keys had arrived.
+    sequence: u64,
+    /// The slots of those keys.
+    slots: SlotSet,
+}
+
+impl Goal {
+    pub(super) fn of_last_step(job: &Job, target: &Shard, sequence: u64) -> Self {
+        let slots = job.steps.unconfirmed.as_ref().map(|it| target.slots.common(&it.slots.into()));
+        Self { sequence, slots: slots.unwrap_or_default() }
+    }
 }
 
 impl Migrator<'_> {
@@ -65,7 +80,7 @@ impl Migrator<'_> {
             let _ =
                 self.nodes.in_time(cluster, self.nodes.door(cluster).prompt_replicas(master)).await;
         }
-        self.unconfirmed_by_replicas(cluster, to).await
+        self.unconfirmed_by_replicas(cluster, job, to).await
     }
 
     /// Why a migration whose slots have all moved is not done yet: a replica of its target answers, and none confirms the
@@ -81,17 +96,22 @@ impl Migrator<'_> {
             replicas(&cluster.shards[to]).into_iter().map(|node| self.nodes.probe(cluster, node)),
         ));
         probes.await.into_iter().find_map(Result::ok)?;
-        self.unconfirmed_by_replicas(cluster, to).await
+        self.unconfirmed_by_replicas(cluster, job, to).await
     }
 
-    async fn unconfirmed_by_replicas(&self, cluster: &Cluster, to: usize) -> Option<Message> {
+    async fn unconfirmed_by_replicas(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        to: usize,
+    ) -> Option<Message> {
         let shard = &cluster.shards[to];
         let master = shard.master()?;
         let goal = match self.nodes.probe(cluster, master).await {
-            Ok(probe) => probe.sequence,
+            Ok(probe) => Goal::of_last_step(job, shard, probe.sequence),
             Err(error) => return Some(message!("{addr} {error}", addr = master.addr)),
         };
-        (!self.any_reaches(cluster, shard, goal, Patience::Full).await).then(|| {
+        (!self.any_reaches(cluster, shard, &goal, Patience::Full).await).then(|| {
             message!(
                 "cluster-no-replica-confirms",
                 "no replica of shard {to} confirms what {addr} has, so moved keys would have one copy: it waits for one",
@@ -100,12 +120,12 @@ impl Migrator<'_> {
         })
     }
 
-    /// Whether a replica of the shard gets as far as the sequence number `goal`.
+    /// Whether a replica of the shard reaches `goal`.
     pub(super) async fn any_reaches(
         &self,
         cluster: &Cluster,
         shard: &Shard,
-        goal: u64,
+        goal: &Goal,
         patience: Patience,
     ) -> bool {
         let mut reached = FuturesUnordered::new();
@@ -128,8 +148,13 @@ impl Migrator<'_> {
         job: &Job,
         next: NextStep,
     ) -> (NextStep, Vec<(NodeId, bool)>) {
-        let shard = match &next {
-            NextStep::Move { to, .. } if !job.slot_only => &cluster.shards[*to],
+        let (shard, slots) = match &next {
+            NextStep::Move { to, slots, .. } if !job.slot_only => {
+                // Gossip is slower than replication, so it is waited for only at the end of a step.
+                let is_last =
+                    cluster.remaining_slots(job.in_flight(), *to).without(slots).is_empty();
+                (&cluster.shards[*to], if is_last { slots.clone() } else { SlotSet::default() })
+            }
             _ => return (next, vec![]),
         };
         let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
@@ -159,7 +184,7 @@ impl Migrator<'_> {
             return (next, vec![]);
         }
         let goal = match seen {
-            Ok(probe) => probe.sequence,
+            Ok(probe) => Goal { sequence: probe.sequence, slots },
             // The migration's target master does not answer. Use the stored `has_synced` flags of its replicas to tell
             // whether one of them has the migrated keys. The flag is cleared on a replica that missed part of the
             // import.
@@ -174,7 +199,7 @@ impl Migrator<'_> {
             Err(_) => return (next, vec![]),
         };
         let reached =
-            replicas.iter().map(|node| self.reaches(cluster, shard, node, goal, Patience::Full));
+            replicas.iter().map(|node| self.reaches(cluster, shard, node, &goal, Patience::Full));
         let reached = join_all(reached).await;
         // Probe the migration's target master again: it may have exited while its replicas were catching up.
         if source_has_keys && reached.contains(&false) {
@@ -209,7 +234,7 @@ impl Migrator<'_> {
         cluster: &Cluster,
         shard: &Shard,
         node: &Node,
-        goal: u64,
+        goal: &Goal,
         patience: Patience,
     ) -> bool {
         let (began, mut last) = (Instant::now(), None);
@@ -222,10 +247,14 @@ impl Migrator<'_> {
             if node.needs_resync || !shard.is_followed_by(&probe) {
                 break;
             }
-            if probe.sequence >= goal && (probe.is_linked || node.has_synced) {
+            if probe.sequence >= goal.sequence
+                && (probe.is_linked || node.has_synced)
+                && self.would_inherit(cluster, shard, node, &goal.slots).await
+            {
                 return true;
             }
-            if last.replace(probe.sequence).is_some_and(|it| it < probe.sequence) {
+            if last.replace(probe.sequence).is_some_and(|it| it < probe.sequence.min(goal.sequence))
+            {
                 deadline = (Instant::now() + silence).min(began + CATCH_UP.1);
             }
             if !probe.is_linked || Instant::now() > deadline {
@@ -234,6 +263,27 @@ impl Migrator<'_> {
             sleep(LOOK_AGAIN.max(began.elapsed() / 4)).await;
         }
         false
+    }
+
+    /// Whether a replica knows that its master owns `slots`. It learns that by gossip, apart from the keys, and Valkey
+    /// deletes the keys of any other slot when it promotes the replica.
+    async fn would_inherit(
+        &self,
+        cluster: &Cluster,
+        shard: &Shard,
+        replica: &Node,
+        slots: &SlotSet,
+    ) -> bool {
+        let Some(master) = shard.master().filter(|_| !slots.is_empty()) else {
+            return true;
+        };
+        let Ok((engine, access)) = self.nodes.reach(cluster, replica) else {
+            return false;
+        };
+        let has_all = |peer: &Peer| peer.id == master.id && slots.without(&peer.slots).is_empty();
+        // A node without peers takes no part in gossip.
+        let peers = self.nodes.in_time(cluster, engine.peers(&access)).await;
+        peers.is_ok_and(|peers| peers.is_empty() || peers.iter().any(has_all))
     }
 }
 

@@ -7,7 +7,7 @@ use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use super::Migrator;
-use super::copies::{Patience, replicas};
+use super::copies::{Goal, Patience, replicas};
 use super::flight::Flight;
 use super::outcome::{LostKeys, Outcome};
 use crate::error::ShardsError;
@@ -99,8 +99,9 @@ impl Migrator<'_> {
         let shard = &cluster.shards[to];
         let probe = self.nodes.probe(cluster, shard.master()?).await.ok()?;
         if step.is_held_by(&probe) {
+            let goal = Goal::of_last_step(job, shard, probe.sequence);
             let is_safe = replicas(shard).is_empty()
-                || self.any_reaches(cluster, shard, probe.sequence, Patience::Brief).await;
+                || self.any_reaches(cluster, shard, &goal, Patience::Brief).await;
             return is_safe.then_some(None);
         }
         // A Kvrocks source has all keys until the slots have their new owner.
