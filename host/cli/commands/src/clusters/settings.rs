@@ -284,6 +284,7 @@ mod tests {
             min_replicas_to_write: Some(1),
             replica_max_lag: "1".parse().ok(),
             accepted_differences: ["version".to_owned()].into(),
+            accept_evictions: true,
             ..Default::default()
         });
         let mut known: Vec<&str> = known.as_object().unwrap().keys().map(String::as_str).collect();
