@@ -130,12 +130,14 @@ impl Migrator<'_> {
             id = job.id,
             had = step.keys
         );
-        // Keys that clients have created since can hide a loss of any size.
-        let was_lost_with_master = shard
-            .nodes
-            .iter()
-            .any(|it| it.id == step.master && it.role == Role::Slave && !shard.has_handed_over(it));
-        let is_hidden = found > step.keys && was_lost_with_master && !at_target.is_empty();
+        // The count cannot show a loss if clients have created keys since the step was measured. Nor can it show the
+        // writes that were sent last, which a replica lacks if it has not confirmed a step that is complete.
+        let is_complete = job.steps.current.is_none();
+        let old_master = shard.nodes.iter().find(|it| it.id == step.master);
+        let was_lost_with_master =
+            old_master.is_none_or(|it| it.role == Role::Slave && !shard.has_handed_over(it));
+        let is_hidden =
+            (found > step.keys || is_complete) && was_lost_with_master && !at_target.is_empty();
         Some((found < step.keys || is_hidden).then(|| LostKeys {
             shard: to,
             keys: step.keys.saturating_sub(found),
