@@ -47,7 +47,7 @@ impl<T: JsonSchema> Argument for Body<T> {
     }
 }
 
-/// A [`Body`] that may be left out, or be `null`.
+/// A [`Body`] that may be left out.
 pub(crate) struct OptionalBody<T>(pub(super) T);
 
 impl<S: Sync, T: DeserializeOwned + Default> FromRequest<S> for OptionalBody<T> {
@@ -55,7 +55,7 @@ impl<S: Sync, T: DeserializeOwned + Default> FromRequest<S> for OptionalBody<T> 
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
         let bytes = json::read(request, OPTIONAL_LIMIT).await?;
-        match matches!(bytes.trim_ascii(), b"" | b"null") {
+        match bytes.is_empty() {
             true => Ok(Self(T::default())),
             false => json::parse(&bytes, "").map(Self).map_err(as_400),
         }

@@ -63,10 +63,10 @@ pub(crate) async fn plan(
 pub(crate) async fn apply(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
-    OptionalBody(rate): OptionalBody<PlanRate>,
+    OptionalBody(rate): OptionalBody<Option<PlanRate>>,
 ) -> Result<Json<Planned>, ApiError> {
-    let plan =
-        state.shards.balancer.apply_plan(&namespace, &cluster, id, rate.max_bytes_per_s).await?;
+    let rate = rate.and_then(|it| it.max_bytes_per_s);
+    let plan = state.shards.balancer.apply_plan(&namespace, &cluster, id, rate).await?;
     Ok(Json(planned(plan)))
 }
 
@@ -84,14 +84,14 @@ pub(crate) async fn pause_plan(
 pub(crate) async fn resume_plan(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
-    OptionalBody(rate): OptionalBody<PlanRate>,
+    OptionalBody(rate): OptionalBody<Option<PlanRate>>,
 ) -> Result<Json<Planned>, ApiError> {
     let changed = state.shards.balancer.change_plan(
         &namespace,
         &cluster,
         id,
         JobAction::Resume,
-        rate.max_bytes_per_s,
+        rate.and_then(|it| it.max_bytes_per_s),
     );
     Ok(Json(planned(changed.await?)))
 }
