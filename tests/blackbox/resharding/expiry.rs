@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use portolan_tests::{ClusterClient, Flavour, Resp, eventually, needs_kvrocks};
+use portolan_tests::{ClusterClient, Flavour, RedisServer, Resp, eventually, needs_kvrocks};
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::cluster::{SLOTS, two_shards, with_data};
-use crate::scene::Scene;
-use crate::stage::{config_set, key_in, kvrocks, takes_write};
+use crate::scene::{Scene, brisk};
+use crate::stage::{config_set, is_sending, key_in, kvrocks, takes_write};
 
 /// The TTL of a session. The source sends 1 MiB a second, so about three steps fit into it.
 const TTL_MS: &str = "3000";
@@ -100,6 +100,44 @@ async fn a_slot_that_outlasts_the_ttl_of_its_sessions_stays_at_its_source() {
     assert_eq!(sessions.emptied().await, 0, "{}", scene.story().await);
     scene.has_no_open_slot().await;
     scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_new_leader_begins_a_step_with_sessions_again() {
+    needs_kvrocks!();
+    let (mut scene, mut sessions) = one_slow_slot().await;
+    let fails = async {
+        let id = scene.migrate(json!({"target": 1, "slot": SLOT})).await[0];
+        is_sending(&scene.nodes[0], "start").await;
+        scene.group.kill9_all();
+        scene.group.restart_all().await;
+        scene.job_ends(id, "failed").await
+    };
+    let job = sessions.extend_during(fails).await;
+    assert_eq!(sessions.emptied().await, 0, "{}", scene.story().await);
+    assert!(job["reason"].to_string().contains("emptied-keys"), "{job}");
+    assert_eq!(scene.counts().await, [8_192, 8_192]);
+}
+
+#[tokio::test]
+async fn sessions_that_cannot_be_inspected_are_reported_and_their_source_keeps_them() {
+    needs_kvrocks!();
+    let options = kvrocks();
+    let blind = options.clone().with("rename-command", "HLEN \"\"");
+    let nodes = vec![RedisServer::start(options).await, RedisServer::start(blind).await];
+    let mut scene = Scene::of(brisk(), nodes, 1).await;
+    scene.set(json!({"accepted_differences": ["commands"]})).await;
+    scene.fill(SLOT..=SLOT, BALLAST).await;
+    let mut sessions = Sessions::open(&scene, [SLOT; 10].into_iter()).await;
+    let fails = async {
+        let request = json!({"target": 1, "slot": SLOT, "accept": ["emptied-keys"]});
+        let id = scene.migrate(request).await[0];
+        scene.job_ends(id, "failed").await
+    };
+    let job = sessions.extend_during(fails).await;
+    assert!(job["reason"].to_string().contains("could not be inspected"), "{job}");
+    scene.trouble("writes-lost").await;
+    assert!(scene.nodes[0].keys().await.len() >= BALLAST);
 }
 
 #[tokio::test]

@@ -73,10 +73,10 @@ async fn a_migration_waits_while_the_replica_is_cut_off_and_then_goes_on(flavour
     scene.has_lost_nothing().await;
 }
 
-// Valkey would delete the keys when it promotes such a replica.
+// Left alone, Valkey deletes the keys when it promotes such a replica.
 on_servers!(a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing: valkey);
 async fn a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing(flavour: Flavour) {
-    let scene = apart(flavour).await;
+    let mut scene = apart(flavour).await;
     let (target, replica) = (&scene.nodes[TARGET], &scene.nodes[ITS_REPLICA]);
     target.cut_gossip_with(replica);
     let id = scene.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
@@ -84,6 +84,23 @@ async fn a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing
     replica.caught_up_with(target).await;
     let moved = target.keys().await.len();
     assert!((1..=KEYS_OF_A_STEP).contains(&moved), "{moved} keys have moved");
+
+    give_up_target(&mut scene).await;
+    scene.job_ends(id, "failed").await;
+    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
+    // No key is missing, but Portolan cannot know whether the last writes to them are.
+    assert_eq!(scene.shards().await[1]["loss"]["count"], 0, "{}", scene.story().await);
+    scene.trouble("writes-lost").await;
+}
+
+/// Kills the target's master. Portolan waits for a master that alone has moved keys, so its operator gives it up.
+async fn give_up_target(scene: &mut Scene) {
+    scene.nodes[TARGET].kill();
+    scene.refusal("migrated slots").await;
+    let replica = scene.nodes[ITS_REPLICA].id().await;
+    let forced = json!({"force": true, "preferred_node_id": replica});
+    scene.answers(200, "POST", "/shards/1/failover", forced).await;
+    scene.is_master(1, ITS_REPLICA).await;
 }
 
 /// Starts a migration, and cuts the target from its replica after the first step has begun and before it ends.
@@ -121,13 +138,7 @@ async fn the_death_of_a_target_costs_one_step_at_most_and_is_counted(flavour: Fl
     let mut scene = apart(flavour).await;
     let id = cut_within_a_step(&scene).await;
     is_held_back(&scene, id).await;
-    scene.nodes[TARGET].kill();
-    // Portolan waits for a master that alone has moved keys, so its operator has to give it up.
-    scene.refusal("migrated slots").await;
-    let replica = scene.nodes[ITS_REPLICA].id().await;
-    let forced = json!({"force": true, "preferred_node_id": replica});
-    scene.answers(200, "POST", "/shards/1/failover", forced).await;
-    scene.is_master(1, ITS_REPLICA).await;
+    give_up_target(&mut scene).await;
 
     let missing = scene.missing().await;
     assert!(missing <= KEYS_OF_A_STEP, "{missing} keys are lost\n{}", scene.story().await);

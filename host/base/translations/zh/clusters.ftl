@@ -106,6 +106,7 @@ cluster-keeps-writes-master-not = { $addr } 的数据可能与主节点不同：
 cluster-keys-arrived-empty = 这些键到达时没有元素，因为迁移 { $id } 迁移槽位 { $slots } 期间，它们原先的 TTL 已到期；{ $copy }
 cluster-keys-before = （现有 { $is } 个键，之前为 { $was } 个）
 cluster-keys-do-not-fit = { $addr } 放不下这些键：已用 { $used }，再加 { $more } 将占其 { $name }（{ $total }）的 { $percent }%，而 `max_fill_percent` 为 { $max_percent }；{ $remedy }
+cluster-keys-not-inspected = 迁移 { $id } 迁移槽位 { $slots } 期间，可能有键到达时没有元素。无法检查这些键，因为 { $target } { $error }；{ $copy }
 cluster-kvrocks-sends-keys-migration-only = Kvrocks 只能以明文发送迁移的键，无法在 TLS 端口之间迁移槽位
 cluster-lacks-least-keys-master = 至少缺少主节点的 { $keys } 个键：请让它重新全量同步
 cluster-leader-not-probed-yet = Leader 尚未探测 { $addr }

@@ -469,6 +469,7 @@ mod tests {
             version: 1,
             is_accepted: true,
             keys_ahead: 0,
+            has_collections: false,
         });
         job.progressed(Some(14), None);
         job.count_arrived(slot);

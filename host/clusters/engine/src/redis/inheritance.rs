@@ -14,6 +14,9 @@ use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
+/// How many slots one request claims. The node writes its configuration to disk once for each request.
+const CLAIMED_AT_ONCE: usize = 64;
+
 impl Redis {
     /// Tells a replica, before its promotion, which of its master's slots have migrated to another shard. A node of
     /// that shard must confirm the move. Without this step, the promoted replica would claim those slots. The other
@@ -39,9 +42,40 @@ impl Redis {
         let lost = SlotSet::from(Vec::from_iter(
             join_all(Vec::from_iter(asked)).await.into_iter().flatten().flatten(),
         ));
-        for range in lost.ranges() {
+        self.forget_owners(replica, &lost).await
+    }
+
+    /// Tells a replica, before its promotion, that the source of a migration no longer owns the slots that it has sent to
+    /// the replica's master. The source must confirm that. Valkey deletes the keys of another master's slots when it
+    /// promotes a replica, but claims a slot that has keys and no owner.
+    pub(super) async fn release_arrived_slots(
+        &self,
+        replica: &NodeAccess,
+        view: &GossipView,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        let Some(me) = topology.members.iter().find(|it| it.id == view.me().id) else {
+            return Ok(());
+        };
+        let arrived = &me.slots.common(&topology.migrated);
+        let sources = topology.members.iter().filter(|it| it.id != me.id && it.master.is_none());
+        let asked = sources.map(|source| async move {
+            let supposed =
+                Some(view.get(&source.id)?.slots.common(arrived)).filter(|it| !it.is_empty())?;
+            let theirs = self.view_beside(replica, source).await?;
+            Some(supposed.without(&theirs.me().slots))
+        });
+        for slots in join_all(Vec::from_iter(asked)).await.into_iter().flatten() {
+            self.forget_owners(replica, &slots).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes a node forget who owns these slots.
+    async fn forget_owners(&self, node: &NodeAccess, slots: &SlotSet) -> Result<(), NodeError> {
+        for range in slots.ranges() {
             let (first, last) = (range.first().to_string(), range.last().to_string());
-            self.execute(replica, &["CLUSTER", "DELSLOTSRANGE", &first, &last]).await?;
+            self.execute(node, &["CLUSTER", "DELSLOTSRANGE", &first, &last]).await?;
         }
         Ok(())
     }
@@ -76,13 +110,14 @@ impl Redis {
             } else {
                 self.orphaned_at(node, view, other, &missing).await
             };
-            for slot in late.iter() {
-                // Assign the slot with `SETSLOT IMPORTING` and then `SETSLOT NODE`. That sequence raises the node's
+            for slots in Vec::from_iter(late.iter()).chunks(CLAIMED_AT_ONCE) {
+                // Assign each slot with `SETSLOT IMPORTING` and then `SETSLOT NODE`. That sequence raises the node's
                 // configuration epoch, so that the other nodes accept its claim on the slot.
-                let claim =
-                    [set_slot(slot, "IMPORTING", &other.id), set_slot(slot, "NODE", &me.id)];
-                match self.links.run(node, claim).await {
-                    // A concurrent topology update has just assigned the slot.
+                let claims = Vec::from_iter(slots.iter().flat_map(|slot| {
+                    [set_slot(*slot, "IMPORTING", &other.id), set_slot(*slot, "NODE", &me.id)]
+                }));
+                match self.links.run(node, claims).await {
+                    // A concurrent topology update has just assigned one of the slots.
                     Err(NodeError::Refused(reason)) if reason.contains("already the owner") => {}
                     claimed => claimed?,
                 }

@@ -329,6 +329,9 @@ impl Redis {
         let (valkey, view) = tokio::try_join!(self.valkey_release(node), self.view(node))?;
         if let Some(topology) = topology {
             self.disclaim_lost_slots(node, &view, topology).await?;
+            if valkey.is_some() {
+                self.release_arrived_slots(node, &view, topology).await?;
+            }
         }
         let masters = view.entries.iter().filter(|it| !it.slots.is_empty());
         let forgets_open_slots = valkey < Some(REPLICATES_OPEN_SLOTS);

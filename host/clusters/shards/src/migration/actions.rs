@@ -172,6 +172,7 @@ mod tests {
             version: 1,
             is_accepted: true,
             keys_ahead: 0,
+            has_collections: false,
         });
         queue
     }

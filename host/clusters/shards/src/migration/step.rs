@@ -114,6 +114,8 @@ pub struct Step {
     pub is_accepted: bool,
     /// How many keys are counted as moved from slots that have not changed their owner yet.
     pub keys_ahead: u64,
+    /// Whether the step has Kvrocks collections, whose TTLs only the leader that has begun it can watch.
+    pub has_collections: bool,
 }
 
 /// A step whose keys may have their only copy at the target's master.

@@ -4,6 +4,7 @@
 //! Kvrocks skips a key whose TTL, as it was at the start of the step, runs out before the key is sent. If a client has
 //! extended that TTL, a collection arrives without its elements. So the TTLs are read at the start, and the earliest
 //! one that was extended is the step's deadline. A step that reaches it is called off, and a smaller one follows.
+//! A new leader cannot know the deadline, so it calls off a step with collections and begins it again.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -59,6 +60,10 @@ impl Flight {
         Amount::of(self.slots, &self.filled)
     }
 
+    pub(super) fn has_collections(&self) -> bool {
+        self.filled.iter().any(|it| !it.collections.is_empty())
+    }
+
     /// The watched keys whose first TTL runs out by `time`, with its end.
     fn due_by(&self, time: Instant) -> Option<(Vec<Vec<u8>>, Vec<Instant>)> {
         Some(self.expiries.as_ref()?.iter().filter(|(_, end)| *end <= time).cloned().unzip())
@@ -99,6 +104,13 @@ impl Flights {
             Duration::from_millis(job.terms.least_ms(bytes).unwrap_or(0))
                 .saturating_sub(began.elapsed())
         })
+    }
+
+    /// Whether a step has TTLs to watch, and was begun by another leader.
+    fn is_unwatched(&mut self, job: &Job) -> bool {
+        job.steps.current.is_some_and(|it| it.has_collections)
+            && !job.terms.accept.contains(&Risk::EmptiedKeys)
+            && self.of(job).is_none()
     }
 
     fn of(&mut self, job: &Job) -> Option<&mut Flight> {
@@ -223,6 +235,9 @@ impl Migrator<'_> {
 
     /// Whether a Kvrocks step has reached its deadline, or keeps an operator or a new topology waiting.
     async fn must_end(&self, cluster: &Cluster, job: &Job, transfer: &Transfer) -> bool {
+        if self.flights.lock().is_unwatched(job) {
+            return true;
+        }
         let age_ms = job.step_age_ms(self.store.group.now_ms());
         let is_in_the_way = async |(from, to)| {
             matches!(job.state, JobState::Pausing | JobState::Cancelling)
@@ -279,6 +294,9 @@ impl Migrator<'_> {
     /// What follows a failed attempt, if the leader has called it off.
     fn after_calling_off(&self, job: &Job) -> Option<NextStep> {
         let mut flights = self.flights.lock();
+        if flights.is_unwatched(job) {
+            return Some(NextStep::EndStep);
+        }
         let flight = flights.of(job)?;
         Some(match (flight.called_off?, &flight.filled[..]) {
             (CalledOff::Deadline, [only]) if job.state == JobState::Running => {
@@ -295,7 +313,7 @@ impl Migrator<'_> {
     }
 
     /// Counts the collections that have arrived without their elements, before the source deletes its copy. Unless all
-    /// are found whole, the source is told to keep that copy.
+    /// are found whole, the source is told to keep that copy. The count is 0 if the target cannot be inspected.
     async fn find_emptied(
         &self,
         cluster: &Cluster,
@@ -307,6 +325,7 @@ impl Migrator<'_> {
         let counted = async {
             let keys = match due {
                 Some((keys, _)) => keys,
+                None if job.steps.current.is_some_and(|it| !it.has_collections) => vec![],
                 // Another leader has begun this step, so any collection may have had a TTL.
                 None => collections(
                     &engine.contents(&transfer.target, transfer.slots, Depth::ALL).await?.filled,
@@ -329,11 +348,19 @@ impl Migrator<'_> {
                 "{addr} may not keep its copy, because it {error}"
             ),
         };
-        let keys = counted
-            .inspect_err(
-                |error| tracing::warn!(%slots, %error, "could not inspect moved keys; {copy}"),
-            )
-            .ok()?;
+        let keys = match counted {
+            Ok(keys) => keys,
+            Err(error) => {
+                let cause = message!(
+                    "cluster-keys-not-inspected",
+                    "keys may have arrived without their elements while migration {id} moved the slots {slots}. They could not \
+                     be inspected, because {target} {error}; {copy}",
+                    id = job.id,
+                    target = transfer.target.addr
+                );
+                return Some((0, cause));
+            }
+        };
         let cause = message!(
             "cluster-keys-arrived-empty",
             "they have arrived without their elements, because their first TTL ran out while migration {id} moved the slots \

@@ -60,6 +60,7 @@ impl Migrator<'_> {
             version: cluster.version,
             is_accepted: false,
             keys_ahead: 0,
+            has_collections: flight.has_collections(),
         };
         let start = Start {
             source: transfer.source_id.clone(),
