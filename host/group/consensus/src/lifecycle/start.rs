@@ -180,7 +180,12 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     tokio::spawn(disk::follow_disk(weak.clone(), directories, inventory, disk_sender));
     tokio::spawn(compaction::follow(weak.clone()));
     let longest = member.core().telemetry.longest_pause_seconds.clone();
-    tokio::spawn(pauses::measure(longest, Arc::clone(&member.0.activity), stop.clone()));
+    tokio::spawn(pauses::measure(
+        longest,
+        Arc::clone(&member.0.activity),
+        stop.clone(),
+        tokio::time::Instant::now(),
+    ));
     tokio::spawn(boots::report(weak.clone(), boot));
     tokio::spawn(match_index::follow(weak.clone()));
     tokio::spawn(history::follow(weak.clone()));

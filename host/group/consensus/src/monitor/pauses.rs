@@ -30,7 +30,13 @@ impl Member {
     }
 }
 
-pub(crate) async fn measure(longest: Gauge, activity: Arc<Notify>, stop: CancellationToken) {
+/// Measures the pauses from `since` on. That includes the time before this task first runs.
+pub(crate) async fn measure(
+    longest: Gauge,
+    activity: Arc<Notify>,
+    stop: CancellationToken,
+    mut since: Instant,
+) {
     let runtime = Handle::current().metrics();
     let worked = || -> Duration {
         let workers = 0..runtime.num_workers();
@@ -42,7 +48,7 @@ pub(crate) async fn measure(longest: Gauge, activity: Arc<Notify>, stop: Cancell
         let (began, before) = (Instant::now(), worked());
         let interval =
             (began < busy_until).then_some(BUSY).or((began < calm_until).then_some(CALM));
-        let due = interval.map_or_else(|| next_beat(IDLE), |it| began + it);
+        let due = interval.map_or_else(|| next_beat(IDLE).min(began + IDLE), |it| began + it);
         if interval.is_some() {
             tokio::time::sleep_until(due).await;
         } else if timeout_at(due, activity.notified()).await.is_ok() {
@@ -52,7 +58,8 @@ pub(crate) async fn measure(longest: Gauge, activity: Arc<Notify>, stop: Cancell
         if now - period >= PERIOD {
             (period, pauses) = (now, [pauses[1], Duration::ZERO]);
         }
-        let pause = now.saturating_duration_since(due);
+        let pause = (began - since) + now.saturating_duration_since(due);
+        since = now;
         pauses[1] = pauses[1].max(pause);
         longest.set(pauses[0].max(pauses[1]).as_secs_f64());
         // Also count the runtime as busy if this timer fired late. A Tokio worker reports its busy time only when it
@@ -72,7 +79,12 @@ mod tests {
 
     fn start() -> (Gauge, Arc<Notify>) {
         let (longest, activity) = (Gauge::new("pause", "help").unwrap(), Arc::<Notify>::default());
-        tokio::spawn(measure(longest.clone(), Arc::clone(&activity), CancellationToken::new()));
+        tokio::spawn(measure(
+            longest.clone(),
+            Arc::clone(&activity),
+            CancellationToken::new(),
+            Instant::now(),
+        ));
         (longest, activity)
     }
 
@@ -85,6 +97,15 @@ mod tests {
         assert!((2.0..2.1).contains(&longest.get()), "{}", longest.get());
         sleep(PERIOD + IDLE).await;
         assert!(longest.get() < 0.1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_before_the_first_look_is_shown() {
+        let (longest, since) = (Gauge::new("pause", "help").unwrap(), Instant::now());
+        advance(Duration::from_secs(2)).await;
+        tokio::spawn(measure(longest.clone(), Arc::default(), CancellationToken::new(), since));
+        sleep(2 * IDLE).await;
+        assert!((2.0..2.1).contains(&longest.get()), "{}", longest.get());
     }
 
     #[tokio::test(start_paused = true)]
