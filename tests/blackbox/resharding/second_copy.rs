@@ -85,22 +85,13 @@ async fn a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing
     let moved = target.keys().await.len();
     assert!((1..=KEYS_OF_A_STEP).contains(&moved), "{moved} keys have moved");
 
-    give_up_target(&mut scene).await;
+    scene.nodes[TARGET].kill();
+    scene.is_master(1, ITS_REPLICA).await;
     scene.job_ends(id, "failed").await;
     assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
     // No key is missing, but Portolan cannot know whether the last writes to them are.
     assert_eq!(scene.shards().await[1]["loss"]["count"], 0, "{}", scene.story().await);
     scene.trouble("writes-lost").await;
-}
-
-/// Kills the target's master. Portolan waits for a master that alone has moved keys, so its operator gives it up.
-async fn give_up_target(scene: &mut Scene) {
-    scene.nodes[TARGET].kill();
-    scene.refusal("migrated slots").await;
-    let replica = scene.nodes[ITS_REPLICA].id().await;
-    let forced = json!({"force": true, "preferred_node_id": replica});
-    scene.answers(200, "POST", "/shards/1/failover", forced).await;
-    scene.is_master(1, ITS_REPLICA).await;
 }
 
 /// Starts a migration, and cuts the target from its replica after the first step has begun and before it ends.
@@ -138,7 +129,13 @@ async fn the_death_of_a_target_costs_one_step_at_most_and_is_counted(flavour: Fl
     let mut scene = apart(flavour).await;
     let id = cut_within_a_step(&scene).await;
     is_held_back(&scene, id).await;
-    give_up_target(&mut scene).await;
+    scene.nodes[TARGET].kill();
+    // Portolan waits for a master that alone has moved keys, so its operator has to give it up.
+    scene.refusal("migrated slots").await;
+    let replica = scene.nodes[ITS_REPLICA].id().await;
+    let forced = json!({"force": true, "preferred_node_id": replica});
+    scene.answers(200, "POST", "/shards/1/failover", forced).await;
+    scene.is_master(1, ITS_REPLICA).await;
 
     let missing = scene.missing().await;
     assert!(missing <= KEYS_OF_A_STEP, "{missing} keys are lost\n{}", scene.story().await);

@@ -37,8 +37,15 @@ impl Redis {
             return Ok(Started::Accepted);
         }
         self.close(transfer, &open).await?;
-        self.start_atomic(transfer, &own).await?;
-        Ok(Started::Accepted)
+        match self.start_atomic(transfer, &own).await {
+            // An earlier request for the same slots may have been completed meanwhile.
+            Err(refusal @ NodeError::Refused(_)) => {
+                let has_all =
+                    self.view(&transfer.target).await?.me().slots.contains(transfer.slots);
+                has_all.then_some(Started::Accepted).ok_or(refusal)
+            }
+            started => started.map(|()| Started::Accepted),
+        }
     }
 
     /// Implements [`Engine::method`](crate::Engine::method).
