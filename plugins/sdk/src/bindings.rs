@@ -30,6 +30,36 @@ pub mod policy {
     });
 }
 
+/// Bindings for version 0.3.0 of the policy interface. They reuse the types that are unchanged since 0.2.0.
+pub mod balancing {
+    wit_bindgen::generate!({
+        path: "wit/migration-0.3.0",
+        // The export macro is named after the world, and must not clash with that of version 0.2.0.
+        inline: "package portolan:sdk-balancing;
+                 world balancing-policy { include portolan:migration/migration-policy@0.3.0; }",
+        world: "portolan:sdk-balancing/balancing-policy",
+        with: {
+            "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log,
+            "portolan:migration/policy@0.3.0/slot-range": crate::migration::SlotRange,
+            "portolan:migration/policy@0.3.0/metric": crate::migration::Metric,
+            "portolan:migration/policy@0.3.0/trigger": crate::migration::Trigger,
+            "portolan:migration/policy@0.3.0/role": crate::migration::Role,
+            "portolan:migration/policy@0.3.0/active-move": crate::migration::ActiveMove,
+            "portolan:migration/policy@0.3.0/move-outcome": crate::migration::MoveOutcome,
+            "portolan:migration/policy@0.3.0/recent-move": crate::migration::RecentMove,
+            "portolan:migration/policy@0.3.0/limits": crate::migration::Limits,
+            "portolan:migration/policy@0.3.0/budget": crate::migration::Budget,
+            "portolan:migration/policy@0.3.0/move": crate::migration::Move,
+            "portolan:migration/policy@0.3.0/rejected": crate::migration::Rejected,
+            "portolan:migration/policy@0.3.0/error": crate::migration::Error,
+            "portolan:migration/policy@0.3.0/description": crate::migration::Description,
+        },
+        additional_derives: [PartialEq],
+        default_bindings_module: "portolan_plugin::bindings::balancing",
+        pub_export_macro: true,
+    });
+}
+
 /// The generated bindings of the WIT world for DNS providers whose API has single records instead of record sets.
 pub mod records {
     wit_bindgen::generate!({

@@ -6,7 +6,7 @@
 //! complete plugin. For a service with the usual API of single records, [`RecordsProvider`] and
 //! [`export_records!`] are less work.
 //!
-//! A migration policy contains the same three things: a type that implements [`Policy`], the line
+//! A migration policy contains the same three things: a type that implements [`balancing::Policy`], the line
 //! [`export_policy!`], and the manifest. It is a pure function, so it has no host.
 //!
 //! A DNS provider reaches the outside only through a [`Host`]. In the daemon that is [`Daemon`]. In the
@@ -31,7 +31,8 @@
 //! | [`rdata`] | record types, and record contents as octets |
 //! | [`sets`] | checks and comparisons of record sets |
 //! | [`records`] | `read` and `apply` for single records with weights, states or locks |
-//! | [`migration`] | the types of the policy interface, and helpers for making plans |
+//! | [`balancing`] | the types and the trait of migration policies |
+//! | [`migration`] | helpers for making plans, and the types of version 0.2.0, which [`Policy`] implements |
 //! | [`notify`] | notifiers, which deliver alarms |
 //! | [`resource`] | site resources, which move with their site |
 //! | [`steering`] | the types and the trait of steering policies, which [`export_steering!`] exports |
@@ -39,6 +40,7 @@
 #![warn(missing_docs)]
 
 pub mod attributes;
+pub mod balancing;
 #[doc(hidden)]
 pub mod bindings;
 pub mod content;

@@ -9,7 +9,8 @@ use crate::{
     migration::{Budget, Description, Error, Plan, Snapshot},
 };
 
-/// A migration policy. `wit/migration-0.2.0/policy.wit` defines what each function promises.
+/// A migration policy for version 0.2.0, which moves only slots and cannot tell measured figures from averages.
+/// `wit/migration-0.2.0/policy.wit` defines what each function promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a policy that is made from
 /// the settings for that call alone. The daemon refuses to load a policy that uses a clock, randomness
@@ -53,9 +54,21 @@ impl<P: Policy + 'static> Guest for ExportedPolicy<P> {
     }
 }
 
-/// Exports a [`Policy`] from the component. Use it once per plugin.
+/// Exports a migration policy from the component: a [`balancing::Policy`](crate::balancing::Policy) with
+/// `export_policy!(Acme, balancing)`, or a [`Policy`] with `export_policy!(Acme)`. Use it once per plugin.
 #[macro_export]
 macro_rules! export_policy {
+    ($policy:ty, balancing) => {
+        #[cfg(target_arch = "wasm32")]
+        const _: () = {
+            type Exported = $crate::balancing::Exported<$policy>;
+            $crate::bindings::balancing::export!(
+                Exported with_types_in $crate::bindings::balancing
+            );
+        };
+        #[cfg(not(target_arch = "wasm32"))]
+        const _: fn(&str) -> Result<$policy, $crate::migration::Error> = $crate::balancing::policy;
+    };
     ($policy:ty) => {
         // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]

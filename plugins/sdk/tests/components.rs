@@ -61,6 +61,12 @@ const POLICY: Kind = Kind {
     imports: &["portolan:plugin/log@"],
 };
 
+const BALANCING: Kind = Kind {
+    world: "portolan:migration/migration-policy@0.3.0",
+    interface: "portolan:migration/policy@0.3.0",
+    ..POLICY
+};
+
 const NOTIFIER: Kind = Kind {
     world: "portolan:notify/notifier@0.1.0",
     interface: "portolan:notify/notify@0.1.0",
@@ -101,7 +107,8 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("wecom", &NOTIFIER, &["qyapi.weixin.qq.com"]),
     ("even-slots", &POLICY, &[]),
     ("drain", &POLICY, &[]),
-    ("hot-slots", &POLICY, &[]),
+    ("hot-slots", &BALANCING, &[]),
+    ("spread", &BALANCING, &[]),
     ("shed-load", &STEERING, &[]),
 ];
 

@@ -7,6 +7,7 @@ const MOST_REJECTED: usize = 100;
 
 /// A rebalancing plan under construction. It collects slot moves, and keeps them within the plan's limits on moves,
 /// slots and bytes.
+#[derive(Clone)]
 pub struct Draft {
     moves_left: usize,
     slots_left: usize,

@@ -6,12 +6,15 @@ use super::{Error, Metric, Node, Role, SLOTS, Shard, SlotRange, Snapshot, runs};
 
 /// A view of a cluster snapshot by slot, as if the slot migrations in progress had succeeded. Shards are identified by
 /// their position in [`Snapshot::shards`].
+#[derive(Clone)]
 pub struct SlotMap<'a> {
     snapshot: &'a Snapshot,
     owners: Vec<Option<usize>>,
     holds: Vec<Option<Hold>>,
     bytes: Sums,
     keys: Sums,
+    /// For each shard, the bytes that are on their way to it or planned for it.
+    incoming: Vec<f64>,
 }
 
 /// Why a slot must not move.
@@ -45,6 +48,7 @@ impl<'a> SlotMap<'a> {
             holds: vec![None; SLOTS],
             bytes: Sums::of(&per_slot(snapshot, Metric::Bytes)),
             keys: Sums::of(&per_slot(snapshot, Metric::Keys)),
+            incoming: vec![0.0; snapshot.shards.len()],
         };
         let unusable = |text: String| Err(Error::Unusable(text));
         let mut ids = BTreeSet::new();
@@ -92,6 +96,7 @@ impl<'a> SlotMap<'a> {
     }
 
     fn give(&mut self, range: SlotRange, to: usize) {
+        self.incoming[to] += self.bytes.over(range).unwrap_or_default();
         if let Some(slots) = self.owners.get_mut(range.indices()) {
             slots.fill(Some(to));
         }
@@ -195,6 +200,27 @@ impl<'a> SlotMap<'a> {
         Ok(())
     }
 
+    /// How many more bytes the fullest node of a shard can take, beside those that are on their way to it or planned for
+    /// it. `None` if nothing limits the shard.
+    pub fn room(&self, shard: usize) -> Option<u64> {
+        let percent = u64::from(self.snapshot.limits.max_fill_percent?);
+        let nodes = self.snapshot.nodes.iter().filter(|it| it.shard == self.shards()[shard].id);
+        let limits = nodes
+            .flat_map(|it| [it.disk_used.zip(it.disk_total), it.memory_used.zip(it.memory_total)]);
+        let rooms = limits.flatten().filter(|(_, total)| *total > 0);
+        let room = rooms
+            .map(|(used, total)| (total.saturating_mul(percent) / 100).saturating_sub(used))
+            .min()?;
+        Some(room.saturating_sub(self.incoming[shard].round() as u64))
+    }
+
+    /// Whether a range fits into a shard's [room](Self::room), with an eighth of its size to spare for the server's tables
+    /// and buffers. A range of unknown size fits.
+    pub fn fits(&self, range: SlotRange, shard: usize) -> bool {
+        let both = self.bytes.over(range).zip(self.room(shard));
+        both.is_none_or(|(bytes, room)| bytes * 1.125 <= room as f64)
+    }
+
     fn reachable_master(&self, shard: usize) -> Result<&'a Node, Obstacle> {
         let (id, index) = (self.shards()[shard].id, self.shards()[shard].index);
         let masters = self.snapshot.nodes.iter();
@@ -229,6 +255,7 @@ pub fn per_slot(snapshot: &Snapshot, metric: Metric) -> Vec<Option<f64>> {
 
 /// Prefix sums of a per-slot metric, to sum it over any range. For each slot: the sum of all slots before it, and how
 /// many of those have no value.
+#[derive(Clone)]
 struct Sums(Vec<(f64, usize)>);
 
 impl Sums {
