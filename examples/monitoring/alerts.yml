@@ -346,6 +346,14 @@ groups:
           summary: "A certificate of a cluster that {{ $labels.job }} manages ends soon, or has ended."
           runbook: docs/runbook.md#portolanclustercertificateending
 
+      - alert: PortolanClusterUneven
+        expr: max by (job, kind) (portolan_trouble{kind=~"spread-needed|balancing-stopped"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "The masters, replicas or load of a cluster of {{ $labels.job }} are uneven."
+          runbook: docs/runbook.md#portolanclusteruneven
+
       - alert: PortolanSiteUndefined
         expr: max by (job, kind) (portolan_trouble{kind="site-undefined"}) > 0
         for: 30m

@@ -32,6 +32,20 @@ def test_a_cluster_is_created_and_failed_over_after_a_preview(world, visit, keep
     confirm(page, "Remove the cluster")
 
 
+def test_memory_is_drawn_over_the_slots_and_a_big_key_is_named_as_text(world, visit):
+    key = "{b}<i>big</i>"
+    assert world.nodes[0].ask("setrange", key, "3000000", "x") == "3000001"
+    page = visit(world, CART_PAGE)
+    expect(card(page, "What the shards hold").locator("tbody tr")).to_have_count(4)
+    expect(card(page, "What the shards hold").locator("tbody tr").first).to_contain_text("MiB")
+    expect(card(page, "Memory and load").locator("figure")).to_have_count(2)
+    follow(page, "Measure now")
+    expect(page.locator("figure").first).to_contain_text("measured")
+    expect(page.locator("figure").first.locator(".scale span").first).to_contain_text("MiB")
+    expect(card(page, "Biggest keys").locator("tbody th").first).to_have_text(key)
+    world.nodes[0].ask("del", key)
+
+
 def test_a_plan_is_explained_applied_and_paused(world, visit):
     page = visit(world, CART_PAGE)
     send(page, "Propose a plan", {})

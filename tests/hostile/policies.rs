@@ -35,6 +35,7 @@ fn snapshot() -> Snapshot {
         zone: Some("home".into()),
         labels: vec![("disk".into(), "fast".into())],
         draining: false,
+        figures: Vec::new(),
     });
     let nodes = (0..3).map(|shard| Node {
         id: format!("node-{shard}"),
@@ -46,6 +47,12 @@ fn snapshot() -> Snapshot {
         disk_total: Some(1 << 40),
         memory_used: None,
         memory_total: None,
+        eviction_policy: None,
+        host: "db".into(),
+        site: None,
+        priority: 100,
+        drained: false,
+        in_sync: false,
     });
     let statistics = |range, ops| SlotStatistics {
         range,
@@ -54,6 +61,7 @@ fn snapshot() -> Snapshot {
         ops_per_second: Some(ops),
         cpu_usec_per_second: None,
         network_bytes_per_second: None,
+        biggest_key_bytes: None,
     };
     Snapshot {
         cluster: "orders".into(),
@@ -78,6 +86,7 @@ fn snapshot() -> Snapshot {
         excluded: Vec::new(),
         trigger: Trigger::Manual,
         seed: 1,
+        past_plans: Vec::new(),
     }
 }
 
@@ -158,6 +167,22 @@ async fn hot_slots_moves_load() {
     assert_eq!((first.from_shard, first.to_shard, first.reason.as_str()), (100, 102, "hot"));
     assert!(first.range.last < 100, "{first:?}");
     assert!(plan.score_after < plan.score_before);
+}
+
+#[test]
+fn the_suite_for_policies_fails_one_that_breaks_a_rule_and_keeps_the_snapshot() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("fixture.wasm");
+    std::fs::write(&file, with_manifest(&guest_policy(), &policy_manifest("fixture"))).unwrap();
+    for (act, expected) in
+        [("steal", "propose --snapshot"), ("unusable", "can use none of its snapshots")]
+    {
+        let mut command = std::process::Command::new(portolan_tests::binary());
+        command.args(["plugin", "test", "--setting", &format!("act={act}")]).arg(&file);
+        let output = command.env("TMPDIR", home.path()).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains(expected), "{act}: {said}");
+    }
 }
 
 /// A hundred shards with different statistics for every slot, in ranges of eight slots.

@@ -190,6 +190,10 @@
   series:
     portolan_trouble{kind="cluster-certificate"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanClusterUneven
+  series:
+    portolan_trouble{kind="spread-needed"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanSiteUndefined
   series:
     portolan_trouble{kind="site-undefined"}: {quiet: "0x60", firing: "1x60"}

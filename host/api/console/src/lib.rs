@@ -30,6 +30,7 @@ mod render;
 mod rights;
 mod router;
 mod session;
+mod slot_chart;
 mod slots;
 mod submit;
 mod url;

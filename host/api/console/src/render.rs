@@ -92,6 +92,7 @@ fn environment() -> Environment<'static> {
     templates.add_function("day_chart", day::chart);
     templates.add_function("hour_chart", hour::chart);
     templates.add_function("slot_map", slots::map);
+    templates.add_function("slot_chart", crate::slot_chart::chart);
     templates.add_filter("samples", metrics::samples);
     templates.add_filter("url", |text: String| url::encode(&text));
     templates.add_filter("keyed", keyed);

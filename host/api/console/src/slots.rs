@@ -75,7 +75,7 @@ fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
 }
 
 /// Parses a slot range such as `5` or `1-9`.
-fn range(text: &str) -> Option<RangeInclusive<usize>> {
+pub(crate) fn range(text: &str) -> Option<RangeInclusive<usize>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Some(first.parse().ok()?..=last.parse().ok()?)
 }

@@ -4,6 +4,7 @@
 mod clusters;
 mod envelope;
 mod events;
+mod load;
 mod maintenance;
 mod members;
 mod migrations;
@@ -19,6 +20,7 @@ pub(crate) use clusters::{
 };
 pub(crate) use envelope::{Data, data};
 pub(crate) use events::{events, lag};
+pub(crate) use load::load;
 pub(crate) use maintenance::{adopt_node, drain_node, resume_node};
 pub(crate) use members::{
     change_node, create_node, create_shard, delete_node, delete_shard, failover, node, nodes,
@@ -26,8 +28,8 @@ pub(crate) use members::{
 };
 pub(crate) use migrations::{change_migration, migrate, migrations};
 pub(crate) use plans::{
-    apply, automatic, cancel_plan, delete_automatic, explain, pause_plan, plan, plans,
-    put_automatic, rebalance, resume_plan,
+    apply, automatic, cancel_plan, delete_automatic, explain, pause_plan, plan, plan_snapshot,
+    plans, put_automatic, rebalance, resume_plan,
 };
 pub(crate) use settings::{
     change_shard, delete_tls, preview, put_mode, put_password, put_settings, put_tls, settings,

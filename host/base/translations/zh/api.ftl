@@ -188,6 +188,7 @@ status-site-cannot-be-lost-safely = 站点 { $site } 无法安全容灾：{ $fir
 status-site-cannot-lost-safely = 站点 { $site } 无法安全容灾；`portolan site check { $site }` 可列出全部 { $count } 项风险，例如：{ $first }
 status-site-cannot-lost-see-check = 站点 { $site } 无法安全容灾；`portolan site check { $site }` 可说明原因
 status-site-out-service-until-returns = 站点 { $site } 已下线，回切后恢复服务
+status-spread-needed = { $need }；请运行 `portolan rebalance { $name } --policy spread --apply`
 status-state-site-not-known = 站点 { $code } 的状态未知：{ $reason }
 status-still-data = { $replica } 上的数据仍在：如已宕机请先启动它，再切换到该节点，或放弃这些数据
 status-stopping-runs-another-version = 它正在停止，或运行着其他版本

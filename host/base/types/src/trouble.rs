@@ -170,6 +170,10 @@ kinds! {
     ClusterCertificate = "cluster-certificate",
     /// A node is drained, and waits for an operator to resume it.
     NodeDrained = "node-drained",
+    /// Masters share a host although they need not, or a shard lacks a replica that another can spare.
+    SpreadNeeded = "spread-needed",
+    /// A cluster's schedule waits, because its last plan has brought no gain.
+    BalancingStopped = "balancing-stopped",
     /// A cluster names a site that is not defined in DNS steering.
     SiteUndefined = "site-undefined",
     /// A DNS service, a cluster or a site resource (such as a database) would not recover if a site failed now.
@@ -204,6 +208,8 @@ impl TroubleKind {
                 | Self::StoreNearlyFull
                 | Self::NotVerified
                 | Self::NodeDrained
+                | Self::SpreadNeeded
+                | Self::BalancingStopped
                 | Self::SiteUndefined
                 | Self::SiteAtRisk
                 | Self::SiteEvacuated

@@ -17,8 +17,10 @@ mod bench;
 mod build;
 mod command;
 mod component;
+mod dice;
 mod error;
 mod folder;
+mod migration;
 mod module;
 mod new;
 mod notifier;
@@ -27,6 +29,7 @@ mod recording;
 mod resource;
 mod run;
 mod steering;
+mod suite;
 mod template;
 mod wit;
 

@@ -1,21 +1,19 @@
 //! `portolan plugin run` and `test`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portolan_dns::suite::Place;
 use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, all_zones, observe, suite};
 use portolan_sandbox::PluginKind;
-use portolan_sandbox::migration::{Budget, MigrationPolicy};
 use portolan_sandbox::user_cache_dir;
 use serde_json::{Value, json};
 use tokio::signal::ctrl_c;
 
 use crate::account::{AccountFlags, TapeFlags, sandbox};
-use crate::error::{AuthorError, BINDING};
+use crate::error::AuthorError;
 use crate::notifier;
 use crate::output::Output;
-use crate::recording::read_json;
 
 /// The most pages to read from a provider. A longer listing is treated as endless.
 pub(crate) const MAX_PAGES: usize = 1_000;
@@ -97,37 +95,13 @@ impl Run {
                 return Ok(self.output.choose(text, &json));
             }
             Function::Propose => {
-                let plugin = account.load(&sandbox).await?;
-                let (settings, policy) = (account.settings(&plugin).into(), plugin.policy(BINDING));
-                let (text, json) = propose(&policy, &settings, &self.snapshot).await?;
+                let (text, json) = crate::migration::propose(&account, &self.snapshot).await?;
                 return Ok(self.output.choose(text, &json));
             }
         };
         let (lines, json): (Vec<_>, Vec<_>) = items.into_iter().unzip();
         Ok(self.output.choose(lines.join("\n"), &json.into()))
     }
-}
-
-async fn propose(
-    policy: &MigrationPolicy,
-    settings: &Value,
-    snapshot: &Path,
-) -> Result<(String, Value), AuthorError> {
-    let budget = Budget { max_moves: 100, max_slots: 16_384, max_bytes: None };
-    policy.describe().await?;
-    policy.validate(settings).await?;
-    let plan = policy.plan(&read_json(snapshot)?, settings, budget).await?;
-    let mut lines = vec![format!(
-        "the plan is valid; its score goes from {} to {}",
-        plan.score_before, plan.score_after
-    )];
-    lines.extend(
-        plan.moves
-            .iter()
-            .map(|it| format!("slots {}-{}: {}", it.range.first, it.range.last, it.text)),
-    );
-    lines.extend(plan.nothing_to_do.clone());
-    Ok((lines.join("\n"), json!(plan)))
 }
 
 async fn zones(provider: &dyn DnsProvider) -> Result<Items, ProviderError> {
@@ -202,6 +176,10 @@ impl Test {
             }
             (PluginKind::SteeringPolicy, _) => {
                 let (text, json) = crate::steering::test(&account).await?;
+                return Ok(self.output.choose(text, &json));
+            }
+            (PluginKind::MigrationPolicy, _) => {
+                let (text, json) = crate::migration::test(&account).await?;
                 return Ok(self.output.choose(text, &json));
             }
             (_, Some((zone, place))) => {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::account::{AccountFlags, sandbox};
 use crate::error::{AuthorError, BINDING};
 use crate::recording::read_json;
+use crate::suite::failed;
 
 /// How many random DNS services the conformance suite generates as input for a steering policy.
 const SERVICES: u64 = 100;
@@ -52,7 +53,7 @@ pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), Auth
             Err(Fault::Call(error @ CallError::Policy { error: PolicyError::Unusable(_), .. })) => {
                 (unusable, last_refusal) = (unusable + 1, error.to_string());
             }
-            Err(fault) => return Err(failed(&fault, &snapshot)),
+            Err(fault) => return Err(failed(fault, "steer", &json!(snapshot))),
         }
     }
     if unusable == SERVICES {
@@ -126,21 +127,4 @@ fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
         }
     }
     has_changed
-}
-
-/// Builds the error for a steering policy that failed the test suite. Saves the policy's input (`snapshot`) to a file,
-/// so that the plugin's author can repeat the call.
-fn failed(fault: &Fault, snapshot: &Snapshot) -> AuthorError {
-    let keep = || {
-        let file = tempfile::Builder::new().prefix("snapshot-").suffix(".json").tempfile()?;
-        std::fs::write(&file, format!("{:#}\n", json!(snapshot)))?;
-        std::io::Result::Ok(file.keep()?.1)
-    };
-    AuthorError::Argument(match keep() {
-        Ok(file) => format!(
-            "the suite fails: {fault}; `portolan plugin run FILE steer --snapshot {}` repeats the call",
-            file.display()
-        ),
-        Err(error) => format!("the suite fails: {fault}; its snapshot cannot be kept: {error}"),
-    })
 }

@@ -44,7 +44,7 @@ impl World {
         match self {
             Self::RecordsProvider => "portolan:records/records-provider@0.4.0",
             Self::DnsProvider => "portolan:dns/dns-provider@0.3.0",
-            Self::MigrationPolicy => "portolan:migration/migration-policy@0.2.0",
+            Self::MigrationPolicy => "portolan:migration/migration-policy@0.3.0",
             Self::Notifier => "portolan:notify/notifier@0.1.0",
             Self::SteeringPolicy => "portolan:steering/steering-policy@0.1.0",
             Self::SiteResource => "portolan:site/site-resource@0.1.0",
@@ -56,7 +56,7 @@ impl World {
         let own: Files = match self {
             Self::RecordsProvider => files!("wit/records-0.4.0": "records.wit"),
             Self::DnsProvider => files!("wit/dns-0.3.0": "provider.wit"),
-            Self::MigrationPolicy => files!("wit/migration-0.2.0": "policy.wit"),
+            Self::MigrationPolicy => files!("wit/migration-0.3.0": "policy.wit"),
             Self::Notifier => return [NOTIFY, NOTIFIERS, IMPORTS, MANUAL].concat(),
             Self::SiteResource => return [SITE, SITE_RESOURCES, IMPORTS, MANUAL].concat(),
             Self::SteeringPolicy => files!("wit/steering-0.1.0": "policy.wit"),

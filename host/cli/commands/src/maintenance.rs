@@ -11,7 +11,7 @@ mod roll;
 #[cfg(test)]
 mod samples;
 mod schedule;
-mod wait;
+pub(crate) mod wait;
 
 pub(crate) use node::{DrainNode, ResumeNode};
 pub(crate) use roll::Roll;

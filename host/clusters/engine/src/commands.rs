@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::contents::TopKeys;
 use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
@@ -140,6 +141,12 @@ pub trait EngineCommands: Engine {
     /// number. Finds only those that have waited for [`STRANDED_AFTER`](crate::STRANDED_AFTER).
     async fn free_clients(&self, _: &NodeAccess) -> Result<usize, NodeError> {
         Ok(0)
+    }
+
+    /// Has a master track its keys for `time`, and returns those that took the most processor time, in microseconds.
+    /// Finds none if the server cannot do that, or if somebody else's tracking or its result would be replaced.
+    async fn track_hot_keys(&self, _: &NodeAccess, _time: Duration) -> Result<TopKeys, NodeError> {
+        Ok(TopKeys::default())
     }
 
     /// Gives an empty server a new node id. The nodes of a cluster ignore the id of a removed node for a minute or more.

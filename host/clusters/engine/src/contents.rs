@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// When measuring a range of slots may end.
 #[derive(Debug, Clone, Copy)]
 pub enum Depth {
     /// Measures whole slots from the start of the range, until they have this many keys or bytes.
     Step { keys: u64, bytes: u64 },
-    /// Covers the whole range. What is not measured by this time is estimated from what was.
+    /// Covers the whole range. What is not measured by this time is estimated from what was. The server is left alone for
+    /// half of the time.
     Until(Instant),
+    /// Like `Until`, and names the keys that stand out.
+    Survey(Instant),
 }
 
 impl Depth {
@@ -22,7 +25,39 @@ impl Depth {
     }
 
     pub(crate) fn is_late(self) -> bool {
-        matches!(self, Self::Until(deadline) if Instant::now() >= deadline)
+        matches!(self, Self::Until(deadline) | Self::Survey(deadline) if Instant::now() >= deadline)
+    }
+
+    pub(crate) fn is_survey(self) -> bool {
+        matches!(self, Self::Survey(_))
+    }
+
+    /// Sends requests. Unless a step waits for them, it then rests for as long as they have taken.
+    pub(crate) async fn paced<T>(self, requests: impl Future<Output = T>) -> T {
+        let began = Instant::now();
+        let answers = requests.await;
+        if !matches!(self, Self::Step { .. }) {
+            sleep(began.elapsed()).await;
+        }
+        answers
+    }
+}
+
+/// The keys with the highest values of some measure, the highest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TopKeys(pub Vec<(Vec<u8>, u64)>);
+
+impl TopKeys {
+    /// How many keys are kept.
+    pub const COUNT: usize = 10;
+
+    /// Keeps a key if its value is among the highest.
+    pub fn offer(&mut self, name: &[u8], value: u64) {
+        let at = self.0.partition_point(|(_, kept)| *kept >= value);
+        if at < Self::COUNT {
+            self.0.insert(at, (name.to_vec(), value));
+            self.0.truncate(Self::COUNT);
+        }
     }
 }
 
@@ -35,6 +70,10 @@ pub struct Contents {
     pub left_from: Option<u16>,
     /// Whether some figures are extrapolated from other keys.
     pub is_estimate: bool,
+    /// Only for a [`Depth::Survey`]: the keys with the most bytes.
+    pub biggest: TopKeys,
+    /// Only for a [`Depth::Survey`] of a server that evicts by frequency: the keys with the highest `OBJECT FREQ`.
+    pub most_used: TopKeys,
 }
 
 /// The keys of one slot.
@@ -44,6 +83,8 @@ pub struct SlotContents {
     pub keys: u64,
     /// The memory (Redis, Valkey) or the uncompressed storage (Kvrocks) that the keys take.
     pub bytes: u64,
+    /// The size of the biggest key that was measured.
+    pub biggest_key_bytes: u64,
     /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`].
     pub stall: Duration,
     /// Only for Kvrocks: whether one of the keys is a stream.

@@ -13,11 +13,13 @@ use crate::forks::LogComparison;
 use crate::link;
 use crate::migration::{Arrival, Transfer};
 use crate::names::{NodeAddr, NodeId};
-use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
+use crate::node::{
+    Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
+};
 use crate::profile::Profile;
 
 use crate::sample::{KeyComparison, KeySample, SampleMatch};
-use crate::slots::{SlotRange, SlotSet};
+use crate::slots::SlotRange;
 use crate::topology::Topology;
 
 /// The read-only operations on one kind of database server. [`EngineCommands`](crate::EngineCommands) has the
@@ -286,9 +288,13 @@ pub trait Engine: Send + Sync {
         Ok(vec![])
     }
 
-    /// The load of a master that serves `slots`.
-    async fn statistics(&self, node: &NodeAccess, slots: &SlotSet)
-    -> Result<Statistics, NodeError>;
+    /// The load of a node as a whole.
+    async fn statistics(&self, node: &NodeAccess) -> Result<Statistics, NodeError>;
+
+    /// What a master counts for each of its slots, in their order. Empty if this kind of server counts nothing.
+    async fn slot_statistics(&self, _: &NodeAccess) -> Result<Vec<SlotStatistics>, NodeError> {
+        Ok(vec![])
+    }
 
     /// Reads a node's own statistics, such as memory, keys and clients, for display.
     async fn figures(&self, _: &NodeAccess) -> Result<NodeFigures, NodeError> {

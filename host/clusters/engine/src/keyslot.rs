@@ -12,7 +12,7 @@ pub fn hash_slot(key: &str) -> u16 {
 }
 
 /// [`hash_slot`] for a key that need not be text.
-pub(crate) fn slot_of(key: &[u8]) -> u16 {
+pub fn slot_of(key: &[u8]) -> u16 {
     let rest = memchr::memchr(b'{', key).map(|open| &key[open + 1..]);
     let tag = rest.and_then(|rest| Some(&rest[..memchr::memchr(b'}', rest)?]));
     crc16(tag.filter(|tag| !tag.is_empty()).unwrap_or(key)) % SLOTS

@@ -37,7 +37,7 @@ use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Tra
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::profile::{Asked, Profile};
-use crate::slots::{SlotRange, SlotSet};
+use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
@@ -217,15 +217,18 @@ impl Engine for Kvrocks {
         self.find_write_forbidden(node, slots).await
     }
 
-    async fn statistics(&self, node: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
+    async fn statistics(&self, node: &NodeAccess) -> Result<Statistics, NodeError> {
         let info = self.text(node, &["INFO"]).await?;
         let (disk_used, disk_total) = fuller(&info);
+        let held = Capacity::of_kvrocks(&info);
         Ok(Statistics {
+            commands: number(&info, "total_commands_processed"),
+            keys: Some(held.keys),
             ops_per_second: number(&info, "instantaneous_ops_per_sec"),
             memory_used: number(&info, "used_memory_rss"),
             disk_used,
             disk_total,
-            data_bytes: Some(Capacity::of_kvrocks(&info).data_bytes),
+            data_bytes: Some(held.data_bytes),
             ..Statistics::default()
         })
     }

@@ -75,14 +75,14 @@ pub use self::abandoned::release_abandoned;
 pub use self::capacity::{Capacity, Eviction, Limit, LimitKind};
 pub use self::clients::STRANDED_AFTER;
 pub use self::commands::EngineCommands;
-pub use self::contents::{Contents, Depth, Method, SlotContents, Ttl};
+pub use self::contents::{Contents, Depth, Method, SlotContents, TopKeys, Ttl};
 pub use self::disk::DiskRoom;
 pub use self::engine::Engine;
 pub use self::engines::Engines;
 pub use self::failover::{FailoverSettings, RoleSwitch};
 pub use self::figures::NodeFigures;
 pub use self::forks::{Forks, LogComparison};
-pub use self::keyslot::hash_slot;
+pub use self::keyslot::{hash_slot, slot_of};
 pub use self::kind::{ClusterMode, DataUnit, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{

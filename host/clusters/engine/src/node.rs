@@ -419,23 +419,24 @@ pub struct Peer {
 /// The load of a node. A value is `None` if the server does not count it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Statistics {
-    /// Commands per second.
+    /// The current rate of commands per second.
     pub ops_per_second: Option<f64>,
+    /// The number of commands since the server started.
+    pub commands: Option<u64>,
     /// Bytes of memory in use.
     pub memory_used: Option<u64>,
     /// The node's memory limit, in bytes.
     pub memory_limit: Option<u64>,
+    /// The node's `maxmemory-policy`.
+    pub eviction_policy: Option<String>,
     /// Bytes of disk in use.
     pub disk_used: Option<u64>,
     /// Bytes of disk in total.
     pub disk_total: Option<u64>,
-    /// The number of keys.
+    /// The number of keys. For Kvrocks this is RocksDB's estimate.
     pub keys: Option<u64>,
     /// The size of the keys and their values, in bytes.
     pub data_bytes: Option<u64>,
-    /// Counts per slot, if the server has them. All but the number of keys are totals since the server
-    /// started.
-    pub slots: Vec<SlotStatistics>,
 }
 
 /// The load of one slot.
@@ -444,8 +445,10 @@ pub struct SlotStatistics {
     pub slot: u16,
     /// The number of keys.
     pub keys: u64,
-    /// CPU time spent on the slot's commands, in microseconds.
+    /// The memory that the keys take.
+    pub bytes: Option<u64>,
+    /// CPU time spent on the slot's commands since the server started, in microseconds.
     pub cpu_usec: Option<u64>,
-    /// Network bytes of the slot's commands and their answers.
+    /// Network bytes of the slot's commands and their answers since the server started.
     pub network_bytes: Option<u64>,
 }

@@ -12,6 +12,7 @@ mod fence;
 mod hold;
 mod inheritance;
 mod key_by_key;
+mod load;
 mod meet;
 mod migrate;
 mod open_slots;
@@ -28,7 +29,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
-use redis::{FromRedisValue, Pipeline};
+use redis::FromRedisValue;
 
 use self::batches::Batches;
 pub(crate) use self::fence::ReplicaQuorum;
@@ -39,13 +40,13 @@ use self::writes::LastWrites;
 use crate::capacity::Capacity;
 use crate::clients;
 use crate::commands::EngineCommands;
-use crate::contents::{Contents, Depth, Method};
+use crate::contents::{Contents, Depth, Method, TopKeys};
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
 use crate::info::databases;
-use crate::info::{field, number, without_cluster_mode};
+use crate::info::{field, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
@@ -56,7 +57,7 @@ use crate::node::{
 };
 use crate::profile::{Asked, KnownCommands, Profile};
 use crate::sample::{self, KeyComparison};
-use crate::slots::{SLOTS, SlotRange, SlotSet};
+use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
 use crate::{functions, info, settings};
@@ -248,22 +249,12 @@ impl Engine for Redis {
         Ok(view.is_in_cluster().then(|| view.topology()))
     }
 
-    async fn statistics(
-        &self,
-        node: &NodeAccess,
-        slots: &SlotSet,
-    ) -> Result<Statistics, NodeError> {
-        let info: String = self.ask(node, &["INFO"]).await?;
-        let counted = self.slot_statistics(node, slots).await?;
-        Ok(Statistics {
-            ops_per_second: number(&info, "instantaneous_ops_per_sec"),
-            memory_used: number(&info, "used_memory"),
-            memory_limit: number(&info, "maxmemory").filter(|limit| *limit > 0),
-            data_bytes: number(&info, "used_memory_dataset"),
-            keys: Some(counted.iter().map(|slot| slot.keys).sum()),
-            slots: counted,
-            ..Statistics::default()
-        })
+    async fn statistics(&self, node: &NodeAccess) -> Result<Statistics, NodeError> {
+        self.read_statistics(node).await
+    }
+
+    async fn slot_statistics(&self, node: &NodeAccess) -> Result<Vec<SlotStatistics>, NodeError> {
+        self.read_slot_statistics(node).await
     }
 
     async fn capacity(&self, node: &NodeAccess) -> Result<Capacity, NodeError> {
@@ -404,6 +395,14 @@ impl EngineCommands for Redis {
         tokio::select! { biased; waited = wait => waited, failed = keep_awake => failed }
     }
 
+    async fn track_hot_keys(
+        &self,
+        node: &NodeAccess,
+        time: Duration,
+    ) -> Result<TopKeys, NodeError> {
+        self.find_hot_keys(node, time).await
+    }
+
     async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
         if self.valkey_release(node).await?.is_none() {
             return Ok(0);
@@ -435,38 +434,6 @@ impl EngineCommands for Redis {
     }
 }
 
-impl Redis {
-    /// Reads statistics per slot: from `CLUSTER SLOT-STATS` if the server has it, otherwise only the number of keys.
-    async fn slot_statistics(
-        &self,
-        node: &NodeAccess,
-        slots: &SlotSet,
-    ) -> Result<Vec<SlotStatistics>, NodeError> {
-        let last = (SLOTS - 1).to_string();
-        let words = ["CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", &last];
-        match self.ask::<redis::Value>(node, &words).await {
-            Ok(answer) => Ok(slot_stats(&answer)),
-            Err(NodeError::Refused(_)) => {
-                let mut commands = Pipeline::new();
-                for slot in slots.iter() {
-                    commands.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
-                }
-                if slots.is_empty() {
-                    return Ok(vec![]);
-                }
-                let counts: Vec<u64> = self.links.ask_all(node, &commands).await?;
-                let counted = slots.iter().zip(counts).map(|(slot, keys)| SlotStatistics {
-                    slot,
-                    keys,
-                    ..SlotStatistics::default()
-                });
-                Ok(counted.collect())
-            }
-            Err(error) => Err(error),
-        }
-    }
-}
-
 /// Turns the errors "cluster support disabled" and "unknown command" into `NodeError::Stranger`, because they show that
 /// the server is not a Redis cluster node. Other errors are returned unchanged.
 fn stranger(error: NodeError) -> NodeError {
@@ -489,25 +456,4 @@ fn stranger(error: NodeError) -> NodeError {
         )),
         error => error,
     }
-}
-
-/// Reads `CLUSTER SLOT-STATS`: `[[slot, [name, number, ...]], ...]`. Entries in another format are left out.
-fn slot_stats(answer: &redis::Value) -> Vec<SlotStatistics> {
-    type Counts = std::collections::HashMap<String, u64>;
-    let Ok(rows) = redis::from_redis_value_ref::<Vec<(u16, Counts)>>(answer) else {
-        return vec![];
-    };
-    let read = |(slot, counts): (u16, Counts)| {
-        let network = ["network-bytes-in", "network-bytes-out"].map(|name| counts.get(name));
-        SlotStatistics {
-            slot,
-            keys: counts.get("key-count").copied().unwrap_or(0),
-            cpu_usec: counts.get("cpu-usec").copied(),
-            network_bytes: match network {
-                [Some(bytes_in), Some(bytes_out)] => Some(bytes_in + bytes_out),
-                _ => None,
-            },
-        }
-    };
-    rows.into_iter().map(read).collect()
 }

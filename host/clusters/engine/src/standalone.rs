@@ -35,7 +35,7 @@ use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceS
 use crate::profile::Profile;
 use crate::redis::Redis;
 use crate::sample::{KeyComparison, KeySample, SampleMatch};
-use crate::slots::{SlotRange, SlotSet};
+use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Role, Topology};
 use crate::{info, rehearsal, risks, sample, settings};
@@ -285,8 +285,8 @@ impl Engine for Standalone {
         Ok(None)
     }
 
-    async fn statistics(&self, _: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
-        Err(no_slots())
+    async fn statistics(&self, node: &NodeAccess) -> Result<Statistics, NodeError> {
+        self.server().statistics(node).await
     }
 
     async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {

@@ -25,6 +25,7 @@ mod last_member;
 mod migrate;
 mod observe;
 mod pings;
+mod plans;
 mod readings;
 mod rebalance;
 mod rehearsals;
@@ -178,7 +179,8 @@ impl Controller {
         let balance =
             Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
         let tracking = Box::pin(tracking::run(&self.shards, cluster_ref, worker.part("tracking")));
-        tokio::join!(migrations, balance, ended.run_until_cancelled(tracking));
+        let plans = Box::pin(plans::run(&self.shards, cluster_ref, ended, worker.part("plans")));
+        tokio::join!(migrations, balance, plans, ended.run_until_cancelled(tracking));
     }
 }
 

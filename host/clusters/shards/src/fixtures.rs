@@ -12,7 +12,7 @@ use crate::events::EventKind;
 use crate::migration::Migrations;
 use crate::model::Cluster;
 use crate::model::samples::cluster;
-use crate::plans::Plans;
+use crate::plans::{Plans, SavedSnapshot};
 
 const FIXTURE: &str = include_str!("../tests/level-2.json");
 
@@ -83,6 +83,7 @@ fn the_documents_of_level_5_are_read_whole_and_their_fields_are_written_only_if_
     is_read_whole_from::<Cluster>(fixture, "cluster/ns/c");
     is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
     is_read_whole_from::<Plans>(fixture, "plans/ns/c");
+    is_read_whole_from::<SavedSnapshot>(fixture, "snapshot/ns/c/2");
     let mut queue = Migrations::default();
     queue.add("5".parse().unwrap(), 1, false);
     let balanced = Cluster { automatic: Some(Automatic::new("drain".into())), ..cluster(2, 2) };

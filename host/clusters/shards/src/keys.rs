@@ -8,6 +8,7 @@
 //! | `migrations/<namespace>/<cluster>` | [`Migrations`](crate::migration::Migrations): its queue |
 //! | `reached/<namespace>/<cluster>` | the last known sequence numbers and processes of its masters |
 //! | `plans/<namespace>/<cluster>` | the proposals of policies |
+//! | `snapshot/<namespace>/<cluster>/<place>` | what a policy saw when it made one of the last plans |
 //! | `address/<host:port>`, `node/<id>` | [`ClusterRef`]: the cluster that has it |
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use portolan_engine::{NodeAddr, NodeId};
 
 use crate::model::Cluster;
 use crate::names::{ClusterRef, Name};
+use crate::plans::KEPT_SNAPSHOTS;
 
 /// The prefix of the keys of namespaces.
 pub(crate) const NAMESPACES: &str = "namespace/";
@@ -54,6 +56,11 @@ pub(crate) fn sequences(cluster: &ClusterRef) -> String {
 /// The key of a cluster's slot balancing plans.
 pub(crate) fn plans(cluster: &ClusterRef) -> String {
     format!("plans/{cluster}")
+}
+
+/// The key of a plan's snapshot. A later plan takes it over.
+pub(crate) fn snapshot(cluster: &ClusterRef, plan: u64) -> String {
+    format!("snapshot/{cluster}/{}", plan % KEPT_SNAPSHOTS)
 }
 
 /// The key that records which cluster owns an address.

@@ -14,12 +14,13 @@
 //! The following modules are pure: they do no I/O.
 //!
 //! * `model`: a cluster, its shards and nodes, and their changes. `placement`: the sites and priorities of nodes.
+//!   `spread`: whether other roles for them would be safer.
 //! * `probed`: a shard together with the probes of its nodes.
 //! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is evacuated, and what its return
 //!   restores.
 //! * `migration`, `events`: the migration queue and the event journal of a cluster. `sightings`: which nodes are
 //!   failing, and since when.
-//! * `lags`: how far replicas were behind.
+//! * `lags`: how far replicas were behind. `load`: what shards and slots hold and carry.
 //! * `options`, `automatic`: the operator's settings. `patience`: how long a master may stall.
 //! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
@@ -39,6 +40,7 @@ mod fixtures;
 mod group;
 mod keys;
 mod lags;
+mod load;
 mod metrics;
 mod migration;
 mod model;
@@ -57,6 +59,7 @@ mod secrets;
 mod service;
 mod shards;
 mod sightings;
+mod spread;
 mod store;
 mod survey;
 mod surveys;
@@ -70,6 +73,7 @@ pub use events::{Event, EventKind, is_mishap, may_have_lost_writes};
 pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use lags::{LagHistory, LagSamples, Lags};
+pub use load::{Figure, KeyFigure, LoadView, Measurement, Metric, ShardUsage, SlotFigures, Source};
 pub use migration::{Amount, Job, JobAction, JobState, JobView, Risk, Terms};
 pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
@@ -78,10 +82,13 @@ pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
 pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 pub use patience::SiteHealth;
 pub use placement::Placement;
-pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
+pub use plans::{
+    Effect, Explanation, NodeChange, Plan, PlanFigure, PlanRequest, PlanState, PlanView,
+    PlannedMove, RejectedMove,
+};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_engine::{DiskRoom, Severity, TlsSettings};
-pub use portolan_sandbox::migration::{Budget, Trigger};
+pub use portolan_sandbox::migration::{Budget, Snapshot, Trigger};
 pub use restored::restore_clusters;
 pub use sealed::SEALED;
 pub use service::{
@@ -89,7 +96,7 @@ pub use service::{
 };
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
-    ClusterStatus, FailoverRequest, ImportRequest, MigrationRequest, NewCluster, NewNodes,
+    ClusterStatus, FailoverRequest, ImportRequest, Measure, MigrationRequest, NewCluster, NewNodes,
     QueuedMigrations, SentinelSource, TakeoverPreview,
 };
 pub use shards::Shards;

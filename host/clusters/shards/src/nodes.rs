@@ -15,6 +15,7 @@ mod known_processes;
 mod last_copy;
 mod leaving;
 mod letting_go;
+mod load;
 mod measuring;
 mod originals;
 mod provenance;
@@ -44,6 +45,8 @@ pub(crate) use self::door::cannot_copy;
 use self::early_fences::EarlyFences;
 pub(crate) use self::early_fences::FenceOrder;
 use self::known_processes::KnownProcesses;
+use self::load::LastLoads;
+pub(crate) use self::load::Purpose;
 pub(crate) use self::measuring::{Bookings, Measurement};
 pub(crate) use self::provenance::{log_mark, unproven};
 pub use self::push::PushReport;
@@ -55,6 +58,7 @@ use self::reserved::ReservedNodes;
 pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
 use self::stranded::DueChecks;
 pub(crate) use self::transfers::UnsettledSlots;
+use crate::control::is_barred;
 use crate::error::ShardsError;
 use crate::lags::Lags;
 use crate::model::{Cluster, Node};
@@ -86,6 +90,7 @@ pub(crate) struct Nodes {
     pub(crate) last_answers: LastAnswers,
     pub(crate) sightings: Sightings,
     pub(crate) lags: Lags,
+    pub(crate) last_loads: LastLoads,
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
     pub(crate) rehearsals: Rehearsals,
@@ -111,6 +116,7 @@ impl Nodes {
             last_answers: LastAnswers::default(),
             sightings: Sightings::default(),
             lags: Lags::default(),
+            last_loads: LastLoads::default(),
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
             rehearsals: Rehearsals::default(),
@@ -126,6 +132,16 @@ impl Nodes {
     /// A clone that shares the connections and caches but uses another store.
     pub(crate) fn over(&self, store: ClusterStore) -> Self {
         Self { store, ..self.clone() }
+    }
+
+    /// The nodes that answer and may not become a master, whether the operator or their own settings say so.
+    pub(crate) async fn barred(&self, cluster: &Cluster, seen: &[ProbeResult]) -> BTreeSet<NodeId> {
+        let barred = cluster.nodes().zip(seen).map(|((_, node), probe)| async move {
+            let probe = probe.as_ref().ok()?;
+            let views = BTreeMap::from([(node.id.clone(), self.peers(cluster, node).await)]);
+            is_barred(node, probe, &views).then(|| node.id.clone())
+        });
+        join_all(Vec::from_iter(barred)).await.into_iter().flatten().collect()
     }
 
     pub(crate) fn engine(&self, cluster: &Cluster) -> &dyn Engine {

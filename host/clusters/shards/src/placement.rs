@@ -1,6 +1,6 @@
 //! The sites and hosts of a cluster's nodes, and which nodes should be masters.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -83,7 +83,7 @@ impl Shard {
     }
 }
 
-/// One warning for each shard whose nodes are all in one place, and one for a site that would keep accepting writes if
+/// One warning for each place that has all nodes of some shards, and one for a site that would keep accepting writes if
 /// it were cut off.
 pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = Message> {
     in_one_place(cluster).chain(self_sufficient_site(cluster))
@@ -107,22 +107,30 @@ fn self_sufficient_site(cluster: &Cluster) -> Option<Message> {
 }
 
 fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = Message> {
-    cluster.shards.iter().enumerate().filter_map(|(index, shard)| {
+    let mut places: BTreeMap<(Option<&str>, Option<&str>), Vec<usize>> = BTreeMap::new();
+    for (index, shard) in cluster.shards.iter().enumerate() {
         let [first, _, ..] = &shard.nodes[..] else {
-            return None;
+            continue;
         };
-        let (site, host) = (first.site(), first.addr.host());
-        let mut nodes = shard.nodes.iter();
-        match site {
-            Some(site) if nodes.clone().all(|it| it.is_at(site)) => {
-                Some(message!("cluster-shard-all-copies-one-place-site", "shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
-            }
+        let (host, mut nodes) = (first.addr.host(), shard.nodes.iter());
+        let place = match first.site() {
+            Some(site) if nodes.clone().all(|it| it.is_at(site)) => (Some(site), None),
             // Warn about a shared host only if the nodes are not at different sites: nodes at several sites may be
             // reached through one host.
             _ if shard.sites().len() < 2 && nodes.all(|it| it.addr.host() == host) => {
-                Some(message!("cluster-shard-all-copies-one-place", "shard {index} has all copies in one place, the host {host}: add a replica elsewhere"))
+                (None, Some(host))
             }
-            _ => None,
+            _ => continue,
+        };
+        places.entry(place).or_default().push(index);
+    }
+    places.into_iter().map(|((site, host), indexes)| {
+        let (host, all) = (host.unwrap_or_default(), Vec::from_iter(indexes.iter().map(usize::to_string)).join(", "));
+        match (site, &indexes[..]) {
+            (Some(site), [index]) => message!("cluster-shard-all-copies-one-place-site", "shard {index} has all copies in one place, the site {site}: add a replica elsewhere"),
+            (None, [index]) => message!("cluster-shard-all-copies-one-place", "shard {index} has all copies in one place, the host {host}: add a replica elsewhere"),
+            (Some(site), _) => message!("cluster-shards-all-copies-at-site", "each of the shards {all} has all copies in one place, the site {site}: add replicas elsewhere"),
+            (None, _) => message!("cluster-shards-all-copies-on-host", "each of the shards {all} has all copies in one place, the host {host}: add replicas elsewhere"),
         }
     })
 }

@@ -2,28 +2,30 @@
 
 mod assess;
 mod check;
+mod effect;
+mod history;
+mod node_change;
+mod saved;
 mod snapshot;
 mod view;
 
-use std::collections::VecDeque;
-
-use portolan_consensus::documents::Document;
 use portolan_engine::SlotRange;
 use portolan_sandbox::migration as policy;
-use portolan_types::{Message, now_ms};
+use portolan_types::{Message, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(crate) use self::assess::Assessor;
 pub(crate) use self::check::MoveChecks;
-pub(crate) use self::snapshot::{LoadSample, SnapshotInputs, snapshot};
+pub use self::effect::{Effect, PlanFigure};
+pub(crate) use self::history::{KEPT_PLANS, Plans};
+pub use self::node_change::NodeChange;
+pub(crate) use self::saved::{KEPT_SNAPSHOTS, SavedSnapshot};
+pub(crate) use self::snapshot::{SnapshotInputs, snapshot};
 pub use self::view::{Explanation, PlanView};
 use crate::migration::{Amount, Job, JobState, Migrations, Terms};
 use crate::model::Cluster;
-
-/// How many rebalancing plans are kept for a cluster.
-pub(crate) const KEPT_PLANS: usize = 50;
 
 /// One move of slots to another shard, as part of a rebalancing plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -105,6 +107,12 @@ pub struct Plan {
     /// What clients will notice of the moves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
+    /// The changes of replicas, which are made after the moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_changes: Vec<NodeChange>,
+    /// `None` if the plan has nothing to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effect: Option<Effect>,
 }
 
 impl PlannedMove {
@@ -153,13 +161,8 @@ impl std::fmt::Display for PlanState {
 
 impl Plan {
     /// Builds a rebalancing plan from a policy's proposal. The slot moves are sorted by descending priority, and each
-    /// is checked with `refused`.
-    pub(crate) fn of(
-        request: &PlanRequest,
-        version: u64,
-        plan: policy::Plan,
-        refused: impl Fn(&PlannedMove) -> Option<Message>,
-    ) -> Self {
+    /// move and change is checked.
+    pub(crate) fn of(request: &PlanRequest, plan: policy::Plan, checks: &MoveChecks<'_>) -> Self {
         // The sandbox has already checked that the policy's slot ranges are valid.
         let range = |range: policy::SlotRange| SlotRange::new(range.first, range.last);
         let moves = plan.moves.into_iter().filter_map(|proposed| {
@@ -180,7 +183,20 @@ impl Plan {
         let mut moves: Vec<PlannedMove> = moves.collect();
         moves.sort_by_key(|planned| std::cmp::Reverse(planned.priority));
         for planned in &mut moves {
-            planned.refused = refused(planned);
+            planned.refused = checks.refuse(planned);
+        }
+        let mut node_changes: Vec<NodeChange> = vec![];
+        for mut change in
+            plan.node_changes.into_iter().filter_map(|it| NodeChange::of(it, checks.cluster))
+        {
+            change.refused = match request.is_scheduled && change.to_shard.is_some() {
+                true => Some(message!(
+                    "cluster-schedule-erases-nothing",
+                    "a schedule erases no replica's copy: make this plan with `portolan rebalance`"
+                )),
+                false => checks.refuse_change(&change, &node_changes),
+            };
+            node_changes.push(change);
         }
         let rejected = plan.rejected.into_iter().filter_map(|rejected| {
             Some(RejectedMove {
@@ -196,7 +212,7 @@ impl Plan {
             policy: request.policy.clone(),
             settings: request.settings.clone(),
             trigger: request.trigger.to_string(),
-            version,
+            version: checks.cluster.version,
             created_at_ms: now_ms(),
             applied_at_ms: None,
             moves,
@@ -207,13 +223,15 @@ impl Plan {
             terms: request.terms.clone(),
             is_scheduled: request.is_scheduled,
             warnings: vec![],
+            node_changes,
+            effect: None,
         }
     }
 
     /// The plan without the fields of feature level 5.
     pub(crate) fn below_level_5(mut self) -> Self {
         self.moves.iter_mut().for_each(|it| it.keys = None);
-        Self { is_scheduled: false, warnings: vec![], ..self }
+        Self { is_scheduled: false, warnings: vec![], node_changes: vec![], effect: None, ..self }
     }
 
     /// The ids of the migrations that carry out the plan.
@@ -228,20 +246,43 @@ impl Plan {
     }
 
     /// The proposed slot moves that Portolan has not refused.
-    pub(crate) fn accepted(&self) -> impl Iterator<Item = &PlannedMove> {
+    pub(crate) fn accepted(&self) -> impl Iterator<Item = &PlannedMove> + Clone {
         self.moves.iter().filter(|planned| planned.refused.is_none())
+    }
+
+    /// Whether Portolan accepts any move or change.
+    pub(crate) fn has_work(&self) -> bool {
+        self.accepted().next().is_some() || self.node_changes.iter().any(|it| it.refused.is_none())
+    }
+
+    /// The policy's score before and after the accepted part of the plan, if the latter can be told.
+    pub(crate) fn scores(&self) -> Option<(f64, f64)> {
+        let has_all_moves = self.accepted().count() == self.moves.len();
+        let after = match self.node_changes.iter().all(|it| it.refused.is_none()) {
+            true if has_all_moves => self.score_after,
+            true => self.score_before - self.accepted().map(|it| it.expected_gain).sum::<f64>(),
+            false => return None,
+        };
+        Some((self.score_before, after))
+    }
+
+    /// Whether the plan was applied, and the cluster has not been measured since.
+    pub(crate) fn awaits_measurement(&self) -> bool {
+        self.applied_at_ms.is_some()
+            && self.effect.as_ref().is_some_and(|it| it.measured_at_ms.is_none())
     }
 
     /// Derives the state of the rebalancing plan from the cluster's version and the states of the plan's migrations.
     pub(crate) fn state(&self, cluster: &Cluster, queue: &Migrations) -> PlanState {
         if self.applied_at_ms.is_none() {
-            return match self.accepted().next() {
-                None => PlanState::NothingToDo,
-                Some(_) if self.version != cluster.version => PlanState::Stale,
-                Some(_) => PlanState::Proposed,
+            return match self.has_work() {
+                false => PlanState::NothingToDo,
+                true if self.version != cluster.version => PlanState::Stale,
+                true => PlanState::Proposed,
             };
         }
-        let jobs = self.jobs(queue);
+        let jobs = self.jobs(queue).into_iter().map(|job| job.state);
+        let states = Vec::from_iter(jobs.chain(self.node_changes.iter().filter_map(|it| it.state)));
         let by_precedence = [
             (JobState::Cancelling, PlanState::Cancelling),
             (JobState::Pausing, PlanState::Pausing),
@@ -252,10 +293,7 @@ impl Plan {
             (JobState::Failed, PlanState::Failed),
             (JobState::Cancelled, PlanState::Cancelled),
         ];
-        match by_precedence
-            .into_iter()
-            .find(|(state, _)| jobs.iter().any(|job| job.state == *state))
-        {
+        match by_precedence.into_iter().find(|(state, _)| states.contains(state)) {
             Some((_, state)) => state,
             None if queue.dropped.get(&self.id).is_some_and(|it| it.has_cancelled) => {
                 PlanState::Cancelled
@@ -281,46 +319,13 @@ pub struct PlanRequest {
     pub is_scheduled: bool,
 }
 
-/// A cluster's last rebalancing plans, oldest first.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Plans {
-    next: u64,
-    pub(crate) entries: VecDeque<Plan>,
-    /// When the cluster was last balanced automatically, in milliseconds since 1970.
-    #[serde(default)]
-    pub(crate) automatic_at_ms: u64,
-}
-
-impl Document for Plans {}
-
-impl Plans {
-    /// Adds a rebalancing plan and returns it with its id.
-    pub(crate) fn add(&mut self, mut plan: Plan, queue: &Migrations) -> Plan {
-        plan.id = self.next;
-        self.next += 1;
-        self.entries.push_back(plan.clone());
-        // A plan whose migrations are not over stays, so that it can still be paused and cancelled.
-        let is_over = |it: &Plan| it.jobs(queue).iter().all(|job| job.state.is_over());
-        if let Some(oldest) =
-            self.entries.iter().position(is_over).filter(|_| self.entries.len() > KEPT_PLANS)
-        {
-            self.entries.remove(oldest);
-        }
-        plan
-    }
-
-    pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut Plan> {
-        self.entries.iter_mut().find(|plan| plan.id == id)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::model::samples::cluster;
     use serde_json::json;
 
-    fn planned(slots: &str, refused: Option<&str>) -> PlannedMove {
+    pub(super) fn planned(slots: &str, refused: Option<&str>) -> PlannedMove {
         PlannedMove {
             slots: slots.parse().unwrap(),
             from_shard: 0,
@@ -336,7 +341,7 @@ mod tests {
         }
     }
 
-    fn plan(moves: Vec<PlannedMove>) -> Plan {
+    pub(super) fn plan(moves: Vec<PlannedMove>) -> Plan {
         Plan {
             id: 0,
             policy: "even-slots".into(),
@@ -353,6 +358,8 @@ mod tests {
             terms: Terms::default(),
             is_scheduled: false,
             warnings: vec![],
+            node_changes: vec![],
+            effect: None,
         }
     }
 

@@ -40,6 +40,11 @@ pub trait Policies: Send + Sync {
         settings: &Value,
     ) -> Result<(), PolicyFailure>;
 
+    /// Whether a balancing policy needs the figures of single slots.
+    async fn uses_statistics(&self, _policy: &str, _binding: &str) -> bool {
+        true
+    }
+
     /// Asks a balancing policy which slots to move. The answer stays within the requested limits, and moves only slots
     /// that their source shard owns in the given cluster snapshot.
     async fn propose(
@@ -64,6 +69,11 @@ impl Policies for Plugins {
         let policy = self.policy(policy, binding)?;
         let valid = policy.validate(settings).await;
         valid.map_err(|error| PolicyFailure::Settings(error.to_message()))
+    }
+
+    async fn uses_statistics(&self, policy: &str, binding: &str) -> bool {
+        let Ok(policy) = self.policy(policy, binding) else { return true };
+        policy.uses_statistics().await.unwrap_or(true)
     }
 
     async fn propose(

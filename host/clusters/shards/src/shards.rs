@@ -112,6 +112,7 @@ impl Shards {
             store: store.clone(),
             nodes: nodes.clone(),
             configurator: configurator.clone(),
+            failovers: failovers.clone(),
             policies,
             adopter,
         };

@@ -67,7 +67,7 @@ impl ClusterStore {
         match needs && !self.has_steps() {
             true => Err(ShardsError::Conflict(message!(
                 "cluster-migration-terms-need-upgrade",
-                "rate limits, accepted risks and accepted evictions need all members to be upgraded"
+                "rate limits, accepted risks, accepted evictions and plans that change replicas need all members to be upgraded"
             ))),
             false => Ok(()),
         }

@@ -65,8 +65,8 @@ impl EntryKind {
             | ChangeFailed | WrongAnswer | NotVerified => Self::Record,
             NodeDown | ReplicaBehind | NeedsResync | WritesLost | ShardUnwritable
             | FailoverBlocked | VersionConflict | MigrationStalled | MigrationFailed
-            | ClusterCertificate | NodeDrained | SiteUndefined | ResourceDown
-            | ResourceDegraded => Self::Database,
+            | ClusterCertificate | NodeDrained | SpreadNeeded | BalancingStopped
+            | SiteUndefined | ResourceDown | ResourceDegraded => Self::Database,
             SiteAtRisk | SiteEvacuated | SiteMoving | SitePlanPaused | SitePlanFailed
             | SiteApproval | SiteWindowFailed | SiteHookFailed => Self::Plan,
             PluginFailed | PluginsDiffer | PluginHeld => Self::Plugin,

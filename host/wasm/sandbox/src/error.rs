@@ -63,7 +63,7 @@ pub enum LoadError {
     },
     /// The component exports no interface that this daemon can call.
     #[error(
-        "it exports no known interface (it exports {found}); a DNS provider exports `portolan:dns/provider@0.3.0` or `portolan:records/records@0.4.0`, a migration policy `portolan:migration/policy@0.2.0`, a steering policy `portolan:steering/policy@0.1.0`, a notifier `portolan:notify/notify@0.1.0`, a site resource `portolan:site/control@0.1.0`"
+        "it exports no known interface (it exports {found}); a DNS provider exports `portolan:dns/provider@0.3.0` or `portolan:records/records@0.4.0`, a migration policy `portolan:migration/policy@0.3.0`, a steering policy `portolan:steering/policy@0.1.0`, a notifier `portolan:notify/notify@0.1.0`, a site resource `portolan:site/control@0.1.0`"
     )]
     #[message("plugin-exports-no-known-interface-exports")]
     UnknownWorld {

@@ -32,7 +32,7 @@ pub enum PluginKind {
 pub(crate) enum Version {
     V0_1,
     V0_2,
-    /// Version 0.3.0, which exists only for `portolan:dns` and `portolan:records`.
+    /// Version 0.3.0, which exists only for `portolan:dns`, `portolan:records` and `portolan:migration`.
     V0_3,
     /// Version 0.4.0, which exists only for `portolan:records`.
     V0_4,
@@ -61,6 +61,7 @@ impl Export {
             Self(Interface::Provider, Version::V0_3),
             Self(Interface::Records, Version::V0_4),
             Self(Interface::Records, Version::V0_3),
+            Self(Interface::Policy, Version::V0_3),
             Self(Interface::Notify, Version::V0_1),
         ];
         others

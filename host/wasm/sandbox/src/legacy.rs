@@ -1,13 +1,11 @@
 //! Support for version 0.1.0 of the plugin interfaces. The imports of that version are the current host functions under
-//! their old names, so the same network checks apply. [`crate::records`] has the older versions of its own types.
+//! their old names, so the same network checks apply. [`crate::records`] and [`crate::migration`] have the older
+//! versions of their own types.
 
-use std::collections::HashMap;
-
-use wasmtime::component::{ComponentType, HasSelf, Lift, Linker, Lower};
+use wasmtime::component::{ComponentType, HasSelf, Lift, Linker};
 
 use crate::state::State;
 use crate::wit::exports::portolan::dns::provider;
-use crate::wit::migration::exports::portolan::migration::policy;
 use crate::wit::portolan::plugin::credentials::{
     self, Encoding, Hash, HmacStep, Host as _, Part, Secret,
 };
@@ -104,80 +102,6 @@ impl From<Caps> for provider::Caps {
             max_values: old.max_values,
             changes_per_call: old.changes_per_call,
             settle_ms: old.settle_ms,
-        }
-    }
-}
-
-/// A node in interface version 0.1.0, which refers to its shard by index rather than by id.
-#[derive(ComponentType, Lower)]
-#[component(record)]
-pub(crate) struct Node {
-    id: String,
-    shard: u32,
-    role: policy::Role,
-    reachable: bool,
-    lag: Option<u64>,
-    #[component(name = "disk-used")]
-    disk_used: Option<u64>,
-    #[component(name = "disk-total")]
-    disk_total: Option<u64>,
-    #[component(name = "memory-used")]
-    memory_used: Option<u64>,
-    #[component(name = "memory-total")]
-    memory_total: Option<u64>,
-}
-
-/// A cluster snapshot in interface version 0.1.0, which differs only in the type of its nodes.
-#[derive(ComponentType, Lower)]
-#[component(record)]
-pub(crate) struct Snapshot {
-    cluster: String,
-    namespace: String,
-    version: u64,
-    #[component(name = "sampled-at-ms")]
-    sampled_at_ms: u64,
-    #[component(name = "sample-age-ms")]
-    sample_age_ms: u64,
-    shards: Vec<policy::Shard>,
-    nodes: Vec<Node>,
-    statistics: Vec<policy::SlotStatistics>,
-    active: Vec<policy::ActiveMove>,
-    recent: Vec<policy::RecentMove>,
-    limits: policy::Limits,
-    excluded: Vec<policy::SlotRange>,
-    trigger: policy::Trigger,
-    seed: u64,
-}
-
-impl From<policy::Snapshot> for Snapshot {
-    fn from(new: policy::Snapshot) -> Self {
-        let indexes: HashMap<u64, u32> = new.shards.iter().map(|it| (it.id, it.index)).collect();
-        let node = |new: policy::Node| Node {
-            shard: indexes.get(&new.shard).copied().unwrap_or(u32::MAX),
-            id: new.id,
-            role: new.role,
-            reachable: new.reachable,
-            lag: new.lag,
-            disk_used: new.disk_used,
-            disk_total: new.disk_total,
-            memory_used: new.memory_used,
-            memory_total: new.memory_total,
-        };
-        Self {
-            nodes: new.nodes.into_iter().map(node).collect(),
-            cluster: new.cluster,
-            namespace: new.namespace,
-            version: new.version,
-            sampled_at_ms: new.sampled_at_ms,
-            sample_age_ms: new.sample_age_ms,
-            shards: new.shards,
-            statistics: new.statistics,
-            active: new.active,
-            recent: new.recent,
-            limits: new.limits,
-            excluded: new.excluded,
-            trigger: new.trigger,
-            seed: new.seed,
         }
     }
 }

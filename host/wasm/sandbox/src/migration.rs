@@ -1,11 +1,13 @@
 //! The migration policy world: the types of `portolan:migration/policy` as plain data.
 //!
-//! The types are generated from `wit/migration-0.2.0/policy.wit`, which explains their fields and
+//! The types are generated from `wit/migration-0.3.0/policy.wit`, which explains their fields and
 //! rules for policy authors. In JSON they have the same names, with fields in `snake_case` and enum
 //! cases in `UpperCamelCase`. [`MigrationPolicy`] calls a plugin with them.
 
 mod check;
+mod json;
 mod names;
+mod older;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,15 +16,15 @@ use serde_json::Value;
 
 use crate::call::Http::Refused;
 use crate::call::{BoundPlugin, Rejection};
+use crate::kind::Version;
 use crate::log::quoted;
 use crate::wit::migration::exports::portolan::migration::policy::Error as WitError;
 pub use crate::wit::migration::exports::portolan::migration::policy::{
-    ActiveMove, Budget, Description, Limits, Metric, Move, MoveOutcome, Node, Plan, RecentMove,
-    Rejected, Role, Shard, SlotRange, SlotStatistics, Snapshot, Trigger,
+    ActiveMove, Budget, Description, Figure, Limits, Metric, Move, MoveOutcome, Node, NodeChange,
+    PastPlan, Plan, PlanOutcome, RecentMove, Rejected, Role, Shard, SlotRange, SlotStatistics,
+    Snapshot, Source, Trigger,
 };
-use crate::{
-    Absence, CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError, legacy,
-};
+use crate::{Absence, CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyError};
 
 /// A migration policy for one cluster. Every method is one call in a fresh instance without
 /// network, clock or randomness. Cheap to create and to clone.
@@ -164,11 +166,28 @@ impl MigrationPolicy {
             Ok(plan)
         };
         let given = snapshot.clone();
-        if self.0.is_legacy() {
-            let arguments = (legacy::Snapshot::from(given), settings, budget);
-            return self.0.call("propose", Refused, arguments, accept).await;
+        let accept_older = |plan: Result<older::Plan, WitError>, failure: Option<&Message>| {
+            accept(plan.map(Plan::from), failure)
+        };
+        match self.0.version() {
+            Version::V0_1 => {
+                let shard = |id| snapshot.shards.iter().find(|it| it.id == id);
+                let given =
+                    older::Snapshot::of(given, |id| shard(id).map_or(u32::MAX, |it| it.index));
+                self.0.call("propose", Refused, (given, settings, budget), accept_older).await
+            }
+            Version::V0_2 => {
+                let given = older::Snapshot::of(given, |id| id);
+                self.0.call("propose", Refused, (given, settings, budget), accept_older).await
+            }
+            _ => self.0.call("propose", Refused, (given, settings, budget), accept).await,
         }
-        self.0.call("propose", Refused, (given, settings, budget), accept).await
+    }
+
+    /// Whether the policy needs statistics of slots. The older versions get them whatever they declare.
+    pub async fn uses_statistics(&self) -> Result<bool, CallError> {
+        let is_older = matches!(self.0.version(), Version::V0_1 | Version::V0_2);
+        Ok(is_older || !self.describe().await?.metrics.is_empty())
     }
 
     /// The plugin that implements this policy.
@@ -182,6 +201,13 @@ impl MigrationPolicy {
         let fits = self.0.binding.fits.clone();
         let settings = fits.and_then(|()| self.0.plugin.settings(settings));
         settings.map_err(|error| CallError::Binding { at: self.0.site(function), error })
+    }
+}
+
+impl SlotRange {
+    /// The number of slots.
+    pub fn count(self) -> usize {
+        usize::from(self.last.saturating_sub(self.first)) + 1
     }
 }
 

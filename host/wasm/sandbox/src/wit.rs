@@ -18,7 +18,7 @@ wasmtime::component::bindgen!({
 /// Generated bindings for the WIT world of plugins that decide on slot migrations between shards.
 pub mod migration {
     wasmtime::component::bindgen!({
-        path: "../../../wit/migration-0.2.0",
+        path: "../../../wit/migration-0.3.0",
         world: "portolan:migration/migration-policy",
         with: { "portolan:plugin/log": super::portolan::plugin::log },
         additional_derives: [PartialEq, serde::Serialize, serde::Deserialize],

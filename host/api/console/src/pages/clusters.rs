@@ -1,5 +1,7 @@
 //! The pages of clusters.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use super::{PLUGINS, Page, STATUS, Source, page};
@@ -34,8 +36,19 @@ pub(super) static PAGES: &[Page] = &[
             ("plans", cluster!("/plans")),
             ("events", cluster!("/events")),
             ("lag", cluster!("/lag")),
+            ("usage", cluster!("/load?measure=once")),
+            ("schedule", cluster!("/automatic")),
         ],
     ),
+    Page {
+        // A measurement watches the load for some seconds, and then scans the keys for up to 25.
+        patience: Duration::from_secs(60),
+        ..page(
+            "/ui/clusters/load",
+            "clusters/load.html",
+            &[("usage", cluster!("/load?measure=now&secrets={secrets}"))],
+        )
+    },
     page(
         "/ui/clusters/settings",
         "clusters/settings.html",

@@ -121,6 +121,12 @@ fn slots() -> Vec<Route> {
         in_cluster("/plans/{id}/explain")
             .get(shards::explain, "Explain a plan")
             .also(|it| it.fails(&[409])),
+        in_cluster("/plans/{id}/snapshot")
+            .get(shards::plan_snapshot, "Get the snapshot of a plan")
+            .also(|it| it.fails(&[409])),
+        in_cluster("/load")
+            .get(shards::load, "Get the load of shards and slots")
+            .also(|it| it.fails(&[409])),
         in_cluster("/automatic")
             .get(shards::automatic, "Get automatic rebalancing")
             .put(shards::put_automatic, "Start automatic rebalancing")

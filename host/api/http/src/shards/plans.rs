@@ -2,7 +2,8 @@
 
 use axum::extract::State;
 use portolan_api_types::clusters::{
-    AllPlans, Automation, Explained, MAX_MOVES, OnePlan, PlanRate, Planned, RebalanceBody,
+    AllPlans, Automation, Explained, MAX_MOVES, OnePlan, OneSnapshot, PlanRate, Planned,
+    RebalanceBody,
 };
 use portolan_shards::{Automatic, Budget, JobAction, PlanRequest, PlanView, Terms};
 
@@ -115,6 +116,15 @@ pub(crate) async fn explain(
     Ok(data(Explained { explanation }))
 }
 
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/plans/{id}/snapshot`: what the policy saw.
+pub(crate) async fn plan_snapshot(
+    State(state): Shared,
+    Names((namespace, cluster, id)): Names<(String, String, u64)>,
+) -> Result<Data<OneSnapshot>, ApiError> {
+    let snapshot = state.shards.balancer.plan_snapshot(&namespace, &cluster, id).await?;
+    Ok(data(OneSnapshot { snapshot }))
+}
+
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: the settings of automatic rebalancing, or null if
 /// it is off.
 pub(crate) async fn automatic(
@@ -122,7 +132,8 @@ pub(crate) async fn automatic(
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<Automation>, ApiError> {
     let automatic = state.shards.balancer.automatic(&namespace, &cluster).await?;
-    Ok(data(Automation { automatic }))
+    let stopped = state.shards.balancer.schedule_stop(&namespace, &cluster).await?;
+    Ok(data(Automation { automatic, stopped }))
 }
 
 /// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: turns on automatic rebalancing.
@@ -133,7 +144,8 @@ pub(crate) async fn put_automatic(
 ) -> Result<Data<Automation>, ApiError> {
     let automatic = Some(automatic);
     state.shards.balancer.set_automatic(&namespace, &cluster, automatic.clone()).await?;
-    Ok(data(Automation { automatic }))
+    let stopped = state.shards.balancer.schedule_stop(&namespace, &cluster).await?;
+    Ok(data(Automation { automatic, stopped }))
 }
 
 /// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: turns off automatic rebalancing.

@@ -243,6 +243,8 @@ POST   …/plans/{id}/pause                                     operator admin
 POST   …/plans/{id}/resume                                    operator admin
 POST   …/plans/{id}/cancel                                    operator admin
 GET    …/plans/{id}/explain                                   reader operator admin
+GET    …/plans/{id}/snapshot                                  reader operator admin
+GET    …/load                                                 reader operator admin
 GET    …/nodes/{id}                                           reader operator admin
 PATCH  …/nodes/{id}                                           operator admin
 POST   …/nodes/{id}/adopt                                     operator admin
@@ -471,6 +473,7 @@ async fn a_role_with_patterns_reaches_only_matching_keys_zones_and_clusters() {
         ("/api/v1/namespaces/shop/clusters/cart", true),
         // `?secrets=true` reveals the cluster's passwords, so it must be refused to a role without write access.
         ("/api/v1/namespaces/shop/clusters/cart?secrets=true", false),
+        ("/api/v1/namespaces/shop/clusters/cart/load?secrets=true", false),
         ("/api/v1/namespaces/shop/clusters/cart?%73ecrets=true", false),
         ("/api/v1/namespaces", false),
     ] {

@@ -3,8 +3,8 @@
 
 use portolan_engine::NodeId;
 use portolan_shards::{
-    Automatic, ClusterSettings, ClusterView, Event, Explanation, JobView, NodeDetails, NodeView,
-    PlanView, PushReport, ShardTraits, ShardView, ShardsOptions,
+    Automatic, ClusterSettings, ClusterView, Event, Explanation, JobView, LoadView, NodeDetails,
+    NodeView, PlanView, PushReport, ShardTraits, ShardView, ShardsOptions,
 };
 use portolan_types::Message;
 use schemars::JsonSchema;
@@ -45,8 +45,18 @@ wrapped! {
     AllPlans { plans: Vec<PlanView> }
     OnePlan { plan: PlanView }
     Explained { explanation: Explanation }
-    Automation { automatic: Option<Automatic> }
+    OneSnapshot { snapshot: serde_json::Value }
+    OneLoad { load: LoadView }
     ChangedShard { shard: ShardTraits }
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Automation {
+    pub automatic: Option<Automatic>,
+    /// Why the schedule makes no plans for now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<Message>,
 }
 
 /// The result of a failover.

@@ -246,6 +246,21 @@ pub fn explain_plan(cluster: &ClusterRef, id: u64) -> Call<Envelope<Explained>> 
     call(Method::GET, cluster, format!("/plans/{id}/explain"))
 }
 
+/// Reads the snapshot that a plan was made from.
+pub fn plan_snapshot(cluster: &ClusterRef, id: u64) -> Call<Envelope<OneSnapshot>> {
+    call(Method::GET, cluster, format!("/plans/{id}/snapshot"))
+}
+
+/// Reads what the shards of a cluster report about themselves.
+pub fn usage(cluster: &ClusterRef) -> Call<Envelope<OneLoad>> {
+    call(Method::GET, cluster, "/load")
+}
+
+/// Measures the slots of a cluster. `secrets` adds the names of the keys that stand out.
+pub fn measure(cluster: &ClusterRef, secrets: bool) -> Call<Envelope<OneLoad>> {
+    call(Method::GET, cluster, format!("/load?measure=now&secrets={secrets}"))
+}
+
 /// Reads whether a cluster balances itself, and how.
 pub fn automatic(cluster: &ClusterRef) -> Call<Envelope<Automation>> {
     call(Method::GET, cluster, "/automatic")

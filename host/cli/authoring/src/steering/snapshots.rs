@@ -3,23 +3,11 @@
 
 use portolan_sandbox::steering::{Candidate, Claim, Family, Health, Line, Share, Site, Snapshot};
 
+use crate::dice::Dice;
+
 const LINES: [&str; 8] = ["default", "CT", "CU", "CMCC", "CT-gd", "OverSea", "CNEdu", "CU-bj"];
 
-/// A pseudo-random number generator (SplitMix64) for generating test inputs.
-struct Dice(u64);
-
 impl Dice {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) % end as u64) as usize
-    }
-
-    fn pick<T: Clone>(&mut self, among: &[T]) -> T {
-        among[self.below(among.len())].clone()
-    }
-
     /// A random number for a site's load or capacity: usually below `usual`, and sometimes extreme or missing.
     fn figure(&mut self, usual: usize) -> Option<f64> {
         match self.below(8) {

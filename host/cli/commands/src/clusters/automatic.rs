@@ -126,7 +126,10 @@ impl Run for BalancingCommand {
                 return done(session, api::delete_automatic(&cluster), sentence).await;
             }
         };
-        let text = |data: &Value| automatic_text(&cluster, &data["automatic"]);
+        let text = |data: &Value| {
+            let stopped = data["stopped"].as_str().map(|it| format!("\n\nStopped: {it}"));
+            automatic_text(&cluster, &data["automatic"]) + &stopped.unwrap_or_default()
+        };
         show_any(session, call, text).await
     }
 }

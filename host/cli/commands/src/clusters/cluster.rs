@@ -10,6 +10,7 @@ use super::automatic::{AutomaticArgs, BalancingCommand};
 use super::create::CreateCluster;
 use super::import::ImportCluster;
 use super::listing::ClusterFilter;
+use super::load;
 use super::node_tls::SetTls;
 use super::output::{done, show};
 use super::overview::{overview, preview};
@@ -27,7 +28,7 @@ pub enum ClusterCommand {
         /// List only the clusters of this namespace, without the namespace prefix
         namespace: Option<Name>,
     },
-    /// Show a cluster's shards, nodes and slots
+    /// Show a cluster's shards, nodes and slots, and what each shard holds
     Show {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -41,6 +42,9 @@ pub enum ClusterCommand {
         /// Show the cluster's own and effective settings instead of its topology
         #[arg(long, conflicts_with_all = ["secrets", "status"])]
         settings: bool,
+        /// Measure the slots, and name the biggest and hottest keys; this scans the keys
+        #[arg(long, conflicts_with_all = ["secrets", "status", "settings"])]
+        load: bool,
     },
     /// Create a sharded cluster or a replica set from empty nodes
     Create(CreateCluster),
@@ -124,9 +128,16 @@ impl Run for ClusterCommand {
             Self::Show { cluster, settings: true, .. } | Self::Settings { cluster } => {
                 settings::print(session, api::settings(&cluster)).await
             }
+            Self::Show { cluster, load: true, .. } => load::measure(session, &cluster).await,
             Self::Show { cluster, secrets, status, .. } => {
+                // An older daemon has no figures, and the topology is worth showing without them.
+                let usage = match session.json() {
+                    true => None,
+                    false => session.fetch(api::usage(&cluster)).await.ok(),
+                };
+                let usage = usage.map(|it| it.data.load.shards).unwrap_or_default();
                 let (call, width) = (api::cluster(&cluster, secrets, status), session.width());
-                show(session, call, |it| overview(&cluster, &it.cluster, width)).await
+                show(session, call, |it| overview(&cluster, &it.cluster, &usage, width)).await
             }
             Self::Create(create) => create.run(session).await,
             Self::Import(import) => import.run(session).await,

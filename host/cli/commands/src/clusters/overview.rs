@@ -1,7 +1,10 @@
 //! The texts of `portolan cluster show` and `portolan cluster preview`.
 
-use portolan_shards::{ClusterRef, ClusterView, NodeStatus, ShardView, TakeoverPreview, TlsView};
+use portolan_shards::{
+    ClusterRef, ClusterView, NodeStatus, ShardUsage, ShardView, TakeoverPreview, TlsView,
+};
 
+use super::load::{USAGE, usage_cells};
 use super::shard::slots;
 use super::slot_map::slot_map;
 use crate::table::{count, or_empty, table, time, word};
@@ -22,14 +25,33 @@ const NODE_COLUMNS: [&str; 12] = [
 ];
 
 /// Formats a cluster: a headline, its nodes, its slots if it is sharded, and its TLS settings.
-pub(super) fn overview(name: &ClusterRef, cluster: &ClusterView, width: Option<u16>) -> String {
+pub(super) fn overview(
+    name: &ClusterRef,
+    cluster: &ClusterView,
+    usage: &[ShardUsage],
+    width: Option<u16>,
+) -> String {
     let shards = cluster.shards.iter().enumerate();
     let nodes = table(NODE_COLUMNS, shards.clone().flat_map(node_rows), width);
     let watched = if cluster.watched { ", only watched" } else { "" };
-    let mut parts = vec![headline(name, cluster) + watched, nodes];
-    if cluster.mode.is_sharded() {
-        let rows = shards.map(|(index, it)| [index.to_string(), slots(it.slots()), moves(it)]);
-        parts.push(table(["SHARD", "SLOTS", "MOVES"], rows, width));
+    let moving = shards.clone().filter_map(|(index, it)| {
+        Some(format!(
+            "\nMoving: slots {} from shard {index} to shard {}",
+            it.migrating_slot.0?, it.target_shard_index
+        ))
+    });
+    let mut parts = vec![headline(name, cluster) + watched + &String::from_iter(moving), nodes];
+    let is_sharded = cluster.mode.is_sharded();
+    let rows = shards.map(|(index, it)| {
+        let [keys, memory, disk, commands] = usage.get(index).map(usage_cells).unwrap_or_default();
+        let slots = or_empty(is_sharded.then(|| slots(it.slots())));
+        [index.to_string(), slots, keys, memory, disk, commands, moves(it)]
+    });
+    if is_sharded || usage.iter().any(|it| it.keys.is_some()) {
+        let [keys, memory, disk, commands] = USAGE;
+        parts.push(table(["SHARD", "SLOTS", keys, memory, disk, commands, "MOVES"], rows, width));
+    }
+    if is_sharded {
         parts.push(slot_map(&cluster.shards, width));
     }
     parts.extend(cluster.tls.as_ref().map(|tls| tls_text(tls, width)));

@@ -2,12 +2,13 @@
 
 use clap::Args;
 use portolan_api_types::clusters::{self as api, PlanTrigger, RebalanceBody};
-use portolan_shards::ClusterRef;
+use portolan_shards::{ClusterRef, PlanState};
 use serde_json::{Map, Value};
 
 use super::budget::{Budget, Consent, Rate};
 use super::output::print;
-use super::plan::{apply, plan_text};
+use super::plan::apply;
+use super::plan_text::plan_text;
 use super::words::one_of;
 use crate::settings::{schema_of, typed_settings};
 use crate::{ClientError, Run, Session, key_value};
@@ -72,7 +73,7 @@ impl Run for Rebalance {
         print(session, &session.api.call(call).await?, |reply| {
             let plan = reply.read()?.data.plan;
             let (id, mut text) = (plan.id, plan_text(&plan, session.width()));
-            if plan.moves.iter().any(|step| step.planned.refused.is_none()) {
+            if plan.state == PlanState::Proposed {
                 text += &format!(
                     "\n\nNothing was moved. To do it: portolan slot-plan run {cluster} {id}"
                 );

@@ -43,6 +43,11 @@ impl<'a> Progress<'a> {
             RollStage::Resuming => "resuming",
             RollStage::Done => "done",
         };
+        self.report(node, word)
+    }
+
+    /// Prints what happens to a node.
+    pub(crate) fn report(&self, node: &NodeAddr, word: &str) -> Result<(), ClientError> {
         self.session.line(&match self.session.json() {
             true => json!({"node": node, "step": word}).to_string(),
             false => format!("{node}: {word}"),

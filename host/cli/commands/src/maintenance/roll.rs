@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use clap::Args;
-use portolan_api_types::clusters as api;
+use portolan_api_types::clusters::{self as api, FailoverBody};
 use portolan_engine::{NodeAddr, NodeId};
 use portolan_shards::{ClusterRef, ClusterView, NodeView};
 use serde_json::json;
@@ -12,7 +12,9 @@ use serde_json::json;
 use crate::maintenance::node::resume;
 use crate::maintenance::progress::{Progress, RollStage};
 use crate::maintenance::restart::RestartCommand;
-use crate::maintenance::schedule::{fault, lone_master, nodes, obstacle, pending, process};
+use crate::maintenance::schedule::{
+    displaced, fault, lone_master, nodes, obstacle, pending, process,
+};
 use crate::maintenance::wait::{not_yet, parse_timeout, until};
 use crate::session::table::{count, table, word};
 use crate::session::{ClientError, Session};
@@ -132,15 +134,30 @@ impl Roller<'_> {
     }
 
     /// Restarts all pending nodes. The next node is chosen anew each time, because a failover may have changed the
-    /// roles.
+    /// roles. At the end, the masters are spread over hosts and sites as they were.
     async fn roll_all(&mut self) -> Result<(), ClientError> {
-        loop {
-            let cluster = self.await_health(None).await?;
-            match pending(&cluster, self.progress.done()).first() {
-                Some(node) => self.roll_one(node).await?,
-                None => return Ok(()),
-            }
+        let before = self.await_health(None).await?;
+        let mut cluster = before.clone();
+        while let Some(node) = pending(&cluster, self.progress.done()).first() {
+            self.roll_one(node).await?;
+            cluster = self.await_health(None).await?;
         }
+        for (shard, node) in displaced(&before, &cluster) {
+            self.hand_back(shard, node).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes a former master the master again.
+    async fn hand_back(&self, shard: usize, node: &NodeView) -> Result<(), ClientError> {
+        let body =
+            FailoverBody { preferred_node_id: node.id.to_string(), force: false, options: None };
+        let fail_over = async || {
+            Ok(self.session.api.call(api::failover(&self.roll.cluster, shard, &body)).await?)
+        };
+        until(self.session, self.roll.timeout, fail_over).await?;
+        self.progress.report(&node.addr, "master again")?;
+        self.await_health(None).await.map(drop)
     }
 
     async fn roll_one(&mut self, node: &NodeView) -> Result<(), ClientError> {

@@ -15,6 +15,36 @@ pub(crate) fn pending<'a>(cluster: &'a ClusterView, done: &[NodeAddr]) -> Vec<&'
     pending
 }
 
+/// The masters of `before` that have to take over again, so that each host and site has as many masters as it had. Each
+/// comes with the index of its shard.
+pub(crate) fn displaced<'a>(
+    before: &ClusterView,
+    now: &'a ClusterView,
+) -> Vec<(usize, &'a NodeView)> {
+    let place = |it: &NodeView| (it.site.clone(), it.addr.host().to_owned());
+    let places = |cluster| {
+        let mut places =
+            Vec::from_iter(nodes(cluster).filter(|it| it.role == Role::Master).map(place));
+        places.sort();
+        places
+    };
+    if places(before) == places(now) {
+        return vec![];
+    }
+    let was_master =
+        |node: &&NodeView| nodes(before).any(|it| it.id == node.id && it.role == Role::Master);
+    let shards = now.shards.iter().enumerate().filter_map(|(index, shard)| {
+        let former = shard
+            .nodes
+            .iter()
+            .find(was_master)
+            .filter(|it| !it.drained && it.priority != Some(0))?;
+        let master = shard.nodes.iter().find(|it| it.role == Role::Master)?;
+        (place(master) != place(former)).then_some((index, former))
+    });
+    shards.collect()
+}
+
 /// The id of the node's server process, which changes with each restart. None if the node does not answer.
 pub(crate) fn process(node: &NodeView) -> Option<&str> {
     match node.status.as_ref()? {
@@ -101,6 +131,24 @@ mod tests {
             |done| Vec::from_iter(pending(&cluster, &at(done)).iter().map(|it| it.addr.port()));
         assert_eq!(order(&[]), [2, 4, 1, 3]);
         assert_eq!(order(&[2, 1]), [4, 3]);
+    }
+
+    #[test]
+    fn a_former_master_takes_over_again_only_if_the_hosts_have_other_numbers_of_masters() {
+        let after_roll = |hosts: [&str; 4]| {
+            let mut before = cluster();
+            for (node, host) in before.shards.iter_mut().flat_map(|it| &mut it.nodes).zip(hosts) {
+                node.addr = format!("{host}:{}", node.addr.port()).parse().unwrap();
+            }
+            let mut now = before.clone();
+            for shard in &mut now.shards {
+                (shard.nodes[0].role, shard.nodes[1].role) = (Role::Slave, Role::Master);
+            }
+            Vec::from_iter(displaced(&before, &now).into_iter().map(|(_, it)| it.addr.port()))
+        };
+        assert_eq!(after_roll(["a", "b", "b", "a"]), [0; 0]);
+        assert_eq!(after_roll(["a", "c", "b", "c"]), [1, 3]);
+        assert_eq!(after_roll(["a", "a", "b", "a"]), [3]);
     }
 
     #[test]

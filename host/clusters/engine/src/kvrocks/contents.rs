@@ -44,14 +44,19 @@ impl Kvrocks {
         let (mut contents, mut keys, mut bytes) = (Contents::default(), 0, 0);
         let mut last_slot = 0;
         loop {
-            let (next, mut page): Page = self.slow_links.ask(node, &scan(&cursor, PAGE)).await?;
+            let (next, mut page): Page =
+                depth.paced(self.slow_links.ask(node, &scan(&cursor, PAGE))).await?;
             // The server keeps a limited number of cursors, and begins again for one that it has forgotten.
             if page.first().is_some_and(|key| slot_of(key) < last_slot) {
                 (contents, keys, bytes) = (Contents::default(), 0, 0);
             }
             last_slot = page.last().map_or(last_slot, |key| slot_of(key));
             page.retain(|key| (slots.first()..=slots.last()).contains(&slot_of(key)));
-            for key in self.measure_keys(node, page, &mut contents.is_estimate).await? {
+            for key in depth.paced(self.measure_keys(node, page, &mut contents.is_estimate)).await?
+            {
+                if depth.is_survey() {
+                    contents.biggest.offer(&key.name, key.bytes);
+                }
                 if contents.filled.last().is_none_or(|it| it.slot != key.slot) {
                     if depth.is_reached_by(keys, bytes) {
                         return Ok(Contents { left_from: Some(key.slot), ..contents });
@@ -217,6 +222,7 @@ impl Key {
 
 fn add(slot: &mut SlotContents, key: Key, depth: Depth) {
     (slot.keys, slot.bytes) = (slot.keys + 1, slot.bytes + key.bytes);
+    slot.biggest_key_bytes = slot.biggest_key_bytes.max(key.bytes);
     slot.has_stream |= key.type_name == "stream";
     if matches!(depth, Depth::Step { .. }) && !is_one_entry(&key.type_name) {
         slot.collections.push(key.name);

@@ -7,6 +7,7 @@ use redis::Cmd;
 use super::{Redis, databases};
 use crate::capacity::Capacity;
 use crate::contents::{Contents, Depth, SlotContents};
+use crate::info::field;
 use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotRange;
@@ -41,7 +42,16 @@ impl Counted {
 struct Measured {
     keys: u64,
     bytes: u64,
+    biggest_key_bytes: u64,
     stall: Duration,
+}
+
+/// How a node is measured.
+struct Pass<'a> {
+    node: &'a NodeAccess,
+    databases: Vec<u32>,
+    depth: Depth,
+    reads_frequencies: bool,
 }
 
 impl Redis {
@@ -53,11 +63,14 @@ impl Redis {
         depth: Depth,
     ) -> Result<Contents, NodeError> {
         let info: String = self.ask(node, &["INFO"]).await?;
-        let (databases, whole) = (databases(&info), Capacity::of_redis(&info));
+        let whole = Capacity::of_redis(&info);
+        let counts_uses = field(&info, "maxmemory_policy").is_some_and(|it| it.ends_with("-lfu"));
+        let reads_frequencies = counts_uses && depth.is_survey();
+        let pass = Pass { node, databases: databases(&info), depth, reads_frequencies };
         let average = whole.data_bytes.div_ceil(whole.keys.max(1));
         let (mut contents, mut keys, mut bytes) = (Contents::default(), 0, 0);
         for window in Vec::from_iter(slots.first()..=slots.last()).chunks(AT_ONCE) {
-            let counted = self.count_keys(node, &databases, window).await?;
+            let counted = depth.paced(self.count_keys(node, &pass.databases, window)).await?;
             let mut rest = &counted[..];
             while let [next, ..] = rest {
                 if depth.is_reached_by(keys, bytes) {
@@ -67,7 +80,7 @@ impl Redis {
                 (group, rest) = rest.split_at(group_size(rest));
                 let sizes = match depth.is_late() {
                     true => vec![Measured::default(); group.len()],
-                    false => self.measure_slots(node, &databases, group).await?,
+                    false => self.measure_slots(&pass, group, &mut contents).await?,
                 };
                 for (counted, measured) in group.iter().zip(sizes) {
                     if depth.is_reached_by(keys, bytes) {
@@ -79,6 +92,7 @@ impl Redis {
                         slot: counted.slot,
                         keys: counted.total(),
                         bytes: measured.bytes + unmeasured * average,
+                        biggest_key_bytes: measured.biggest_key_bytes,
                         stall: measured.stall,
                         ..SlotContents::default()
                     };
@@ -111,20 +125,23 @@ impl Redis {
         Ok(counted)
     }
 
-    /// Measures the keys of some slots. Keys that the server refuses to measure are left out.
+    /// Measures the keys of some slots, and names those that stand out in `contents`. Keys that the server refuses to
+    /// measure are left out.
     async fn measure_slots(
         &self,
-        node: &NodeAccess,
-        databases: &[u32],
+        pass: &Pass<'_>,
         slots: &[Counted],
+        contents: &mut Contents,
     ) -> Result<Vec<Measured>, NodeError> {
+        let Pass { node, depth, .. } = *pass;
         let mut measured = vec![Measured::default(); slots.len()];
-        for database in databases.iter().copied() {
+        for database in pass.databases.iter().copied() {
             let most = MOST_KEYS.to_string();
             let list =
                 |it: &Counted| command(&["CLUSTER", "GETKEYSINSLOT", &it.slot.to_string(), &most]);
             let lists = Vec::from_iter(slots.iter().map(list));
-            let lists: Vec<Vec<Vec<u8>>> = self.slow_links.within(node, database, lists).await?;
+            let lists: Vec<Vec<Vec<u8>>> =
+                depth.paced(self.slow_links.within(node, database, lists)).await?;
             let keys = lists
                 .iter()
                 .enumerate()
@@ -133,7 +150,7 @@ impl Redis {
             for chunk in keys.chunks(AT_ONCE) {
                 let commands = Vec::from_iter(chunk.iter().map(|(_, key)| memory_usage(key)));
                 let sizes: Vec<Option<u64>> =
-                    match self.links.within(node, database, commands).await {
+                    match depth.paced(self.links.within(node, database, commands)).await {
                         Err(NodeError::Refused(_)) => continue,
                         sizes => sizes?,
                     };
@@ -141,8 +158,20 @@ impl Redis {
                     // A key that was deleted meanwhile has no size.
                     let (slot, size) = (&mut measured[*at], size.unwrap_or(0));
                     (slot.keys, slot.bytes) = (slot.keys + 1, slot.bytes + size);
-                    if size >= BIG_BYTES {
+                    slot.biggest_key_bytes = slot.biggest_key_bytes.max(size);
+                    if depth.is_survey() {
+                        contents.biggest.offer(key, size);
+                    } else if size >= BIG_BYTES {
                         slot.stall = slot.stall.max(self.stall_of(node, database, key, size).await);
+                    }
+                }
+                if pass.reads_frequencies {
+                    let commands = Vec::from_iter(chunk.iter().map(|(_, key)| frequency(key)));
+                    let asked = self.links.within::<Vec<Option<u64>>>(node, database, commands);
+                    for ((_, key), uses) in
+                        chunk.iter().zip(depth.paced(asked).await.unwrap_or_default())
+                    {
+                        contents.most_used.offer(key, uses.unwrap_or(0));
                     }
                 }
             }
@@ -165,6 +194,12 @@ pub(super) fn memory_usage(key: &[u8]) -> Cmd {
     let mut usage = command(&["MEMORY", "USAGE"]);
     usage.arg(key).arg("SAMPLES").arg(SAMPLES);
     usage
+}
+
+fn frequency(key: &[u8]) -> Cmd {
+    let mut frequency = command(&["OBJECT", "FREQ"]);
+    frequency.arg(key);
+    frequency
 }
 
 /// How many of the first slots are measured together; at least one.

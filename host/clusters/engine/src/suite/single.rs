@@ -7,6 +7,7 @@ use zeroize::Zeroizing;
 
 use super::rig::Rig;
 use super::{ScenarioResult, Stage, ensure, failure};
+use crate::contents::Depth;
 use crate::kind::EngineKind;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotRange;
@@ -80,22 +81,34 @@ pub async fn keys_are_counted(stage: &dyn Stage) -> ScenarioResult {
     let rig = Rig::new(stage, 2, 1).await?;
     let slots = rig.topology.members[0].slots.clone();
     rig.fill(STEP, 0, &slots, KEYS).await?;
-    let reported = stage.engine().statistics(rig.access(0), &slots).await;
+    let reported = stage.engine().statistics(rig.access(0)).await;
     let reported = reported.map_err(|error| failure(STEP, error))?;
-    ensure(STEP, reported.keys.is_none_or(|keys| keys == KEYS as u64), || {
+    // Kvrocks has only an estimate.
+    let counts = stage.kind() == EngineKind::Redis;
+    ensure(STEP, !counts || reported.keys == Some(KEYS as u64), || {
         format!("{KEYS} keys were written, and {:?} counted", reported.keys)
     })?;
-    if !reported.slots.is_empty() {
-        let sum: u64 = reported.slots.iter().map(|slot| slot.keys).sum();
+    let by_slot = stage.engine().slot_statistics(rig.access(0)).await;
+    let by_slot = by_slot.map_err(|error| failure(STEP, error))?;
+    if !by_slot.is_empty() {
+        let sum: u64 = by_slot.iter().map(|slot| slot.keys).sum();
         ensure(STEP, sum == KEYS as u64, || {
             format!("{KEYS} keys were written, and the slots have {sum}")
         })?;
-        let all_its = reported.slots.iter().all(|counted| {
+        let all_its = by_slot.iter().all(|counted| {
             let slot = SlotRange::single(counted.slot);
             slot.is_some_and(|slot| slots.contains(slot))
         });
         ensure(STEP, all_its, || "slots of other masters are counted".into())?;
     }
-    let counts = stage.kind() == EngineKind::Redis;
-    ensure(STEP, reported.keys.is_some() || !counts, || "a Redis counts its keys".into())
+    let mut found = 0;
+    for range in slots.ranges() {
+        let depth = Depth::Survey(Instant::now() + Duration::from_secs(60));
+        let contents = stage.engine().contents(rig.access(0), *range, depth).await;
+        let contents = contents.map_err(|error| failure(STEP, error))?;
+        found += contents.filled.iter().map(|slot| slot.keys).sum::<u64>();
+    }
+    ensure(STEP, found == KEYS as u64, || {
+        format!("{KEYS} keys were written, and a scan has found {found}")
+    })
 }

@@ -184,13 +184,9 @@ impl Engine for Twin {
         Ok(contents)
     }
 
-    async fn statistics(
-        &self,
-        node: &NodeAccess,
-        slots: &SlotSet,
-    ) -> Result<Statistics, NodeError> {
+    async fn statistics(&self, node: &NodeAccess) -> Result<Statistics, NodeError> {
         self.on(node, |node| Statistics {
-            keys: Some(node.data.count(slots) as u64),
+            keys: Some(node.data.count(&SlotSet::all()) as u64),
             ..Statistics::default()
         })
         .await

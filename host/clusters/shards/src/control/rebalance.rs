@@ -27,7 +27,8 @@ pub(super) async fn run(
     worker: Worker,
 ) {
     while !ended.is_cancelled() {
-        let mut result = Box::pin(balance_once(shards, cluster_ref)).await;
+        let once = ended.run_until_cancelled(Box::pin(balance_once(shards, cluster_ref)));
+        let mut result = once.await.unwrap_or(Ok(()));
         if let Err(error) = result {
             // Report the error as a cluster event. The balancing task counts as failed only if the event cannot be
             // stored.
@@ -53,17 +54,21 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
     };
     let now = shards.store.group.now_ms();
     let (revision, mut plans) = shards.balancer.stored_plans(cluster_ref).await?;
-    if !automatic.is_due(plans.automatic_at_ms, now) {
+    if !automatic.is_due(plans.automatic_at_ms, now)
+        || shards.nodes.last_loads.is_resting(cluster_ref)
+    {
         return Ok(());
     }
     let (_, queue) = shards.store.queue(cluster_ref).await?;
-    if queue.jobs.iter().any(|job| !job.state.is_over() && job.state != JobState::Failed) {
+    let changes = plans.entries.iter().flat_map(|it| &it.node_changes).filter_map(|it| it.state);
+    let mut states = queue.jobs.iter().map(|job| job.state).chain(changes);
+    if states.any(|it| !it.is_over() && it != JobState::Failed) {
         // Do not plan slot moves while migrations are running or queued: their slots would be counted twice. A paused
         // plan also stays paused, and is not replaced by another.
         return Ok(());
     }
     let terms = automatic.terms();
-    let (policy, settings) = (automatic.policy, automatic.settings);
+    let (policy, settings) = (automatic.policy.clone(), automatic.settings.clone());
     let binding = cluster_ref.to_string();
     let valid = shards.balancer.policies.validate(&policy, &binding, &settings).await;
     if matches!(valid, Err(PolicyFailure::Compiling(_))) {
@@ -86,6 +91,9 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
         },
     };
     let (namespace, name) = (cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str());
-    shards.balancer.rebalance(namespace, name, request, true).await?;
+    let measured = Box::pin(shards.balancer.measure_for(namespace, name, &request)).await?;
+    if measured.plans.stop_of(&automatic).is_none() {
+        Box::pin(shards.balancer.propose(measured, &request, true)).await?;
+    }
     Ok(())
 }

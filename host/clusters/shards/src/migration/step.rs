@@ -152,7 +152,7 @@ mod tests {
             rate,
         ) {
             Depth::Step { keys, bytes } => (keys, bytes),
-            Depth::Until(_) => panic!("a step has no deadline"),
+            Depth::Until(_) | Depth::Survey(_) => panic!("a step has no deadline"),
         };
         assert_eq!(step(10, 10, None), (1_000, 1 << 20));
         assert_eq!(step(500_000, 500 << 20, None), (10_000, 10 << 20));

@@ -232,6 +232,22 @@ impl Cluster {
         Ok(node)
     }
 
+    /// Moves a replica to the shard with the id `to`. It has to drop its data and take a full copy there.
+    pub fn reassign_replica(&mut self, id: &NodeId, to: u64) -> Result<(), ShardsError> {
+        let (from, _) = self.find_node(id.as_str())?;
+        let to = self.index_of(to).ok_or_else(|| {
+            ShardsError::NotFound(message!("cluster-shard", "shard {index}", index = to))
+        })?;
+        let mut node = self.remove_node(from, id)?;
+        self.shards[from].replaced.take_if(|it| it == id);
+        (node.has_synced, node.synced_at, node.shared_up_to, node.compare_from) =
+            (false, 0, None, None);
+        node.require_resync();
+        self.shards[to].nodes.push(node);
+        self.forget_returned();
+        Ok(())
+    }
+
     /// Records removed nodes.
     pub fn note_removed(&mut self, ids: impl IntoIterator<Item = NodeId>) {
         self.removed.extend(ids);

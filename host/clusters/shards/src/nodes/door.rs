@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use portolan_engine::{
     ClusterMode, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe,
-    Pushed, RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
+    Pushed, RoleSwitch, StandingConnection, Started, Stopped, TopKeys, Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
@@ -400,6 +400,14 @@ impl Door<'_> {
 
     pub(crate) async fn prompt_replicas(self, master: &Node) -> Result<(), NodeError> {
         self.commands()?.prompt_replicas(&self.admit(master, Warrant::Own).await?).await
+    }
+
+    pub(crate) async fn track_hot_keys(
+        self,
+        master: &Node,
+        time: Duration,
+    ) -> Result<TopKeys, NodeError> {
+        self.commands()?.track_hot_keys(&self.admit(master, Warrant::Ordered).await?, time).await
     }
 
     pub(crate) async fn free_clients(self, node: &Node) -> Result<usize, NodeError> {

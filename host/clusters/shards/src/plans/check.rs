@@ -1,6 +1,6 @@
 //! The rules that every slot move must satisfy, whatever a balancing policy proposes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use portolan_engine::{NodeError, NodeId, Probe, SlotSet};
 use portolan_types::{Message, age_ms, message};
@@ -14,6 +14,8 @@ pub(crate) struct MoveChecks<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) queue: &'a Migrations,
     pub(crate) seen: &'a HashMap<NodeId, Result<Probe, NodeError>>,
+    /// The nodes that may not become a master.
+    pub(crate) barred: &'a BTreeSet<NodeId>,
     pub(crate) excluded: &'a SlotSet,
     /// How long a slot stays where it is after it has moved, in milliseconds.
     pub(crate) cool_down_ms: u64,
@@ -27,16 +29,7 @@ impl MoveChecks<'_> {
     }
 
     fn check(&self, planned: &PlannedMove) -> Result<(), Message> {
-        let index_of = |id: u64| {
-            let index = self.cluster.index_of(id);
-            index.ok_or_else(|| {
-                message!(
-                    "cluster-no-shard-id-any-more",
-                    "the cluster has no shard with the id {id} any more"
-                )
-            })
-        };
-        let (from, to) = (index_of(planned.from_shard)?, index_of(planned.to_shard)?);
+        let (from, to) = (self.index_of(planned.from_shard)?, self.index_of(planned.to_shard)?);
         if from == to {
             return Err(message!(
                 "cluster-shard-these-slots-already",
@@ -84,7 +77,16 @@ impl MoveChecks<'_> {
         }
     }
 
-    fn is_healthy(&self, master: Option<&Node>, shard: usize) -> Result<(), Message> {
+    pub(super) fn index_of(&self, id: u64) -> Result<usize, Message> {
+        self.cluster.index_of(id).ok_or_else(|| {
+            message!(
+                "cluster-no-shard-id-any-more",
+                "the cluster has no shard with the id {id} any more"
+            )
+        })
+    }
+
+    pub(super) fn is_healthy(&self, master: Option<&Node>, shard: usize) -> Result<(), Message> {
         let master = master
             .ok_or_else(|| message!("cluster-shard-no-master", "shard {shard} has no master"))?;
         match self.seen.get(&master.id) {
@@ -145,6 +147,7 @@ mod tests {
                 cluster: &cluster,
                 queue: &queue,
                 seen,
+                barred: &BTreeSet::new(),
                 excluded: &excluded,
                 cool_down_ms: 5_000,
                 now_ms,

@@ -1,36 +1,27 @@
 //! The input of a balancing policy: a pure function of the cluster, its migration queue and its nodes' statistics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use portolan_engine::{
-    NodeError, NodeId, Probe, Role, SlotRange, SlotSet, SlotStatistics, Statistics,
-};
+use portolan_engine::{NodeError, NodeId, Probe, Role, SlotRange, SlotSet};
 use portolan_sandbox::migration as policy;
 
+use crate::load::{Load, Metric};
 use crate::migration::{Job, JobState, Migrations};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
-
-/// The load statistics of the masters. They are read twice, so that rates can be computed from the cumulative counters.
-#[derive(Debug, Default)]
-pub(crate) struct LoadSample {
-    /// Each master's load statistics at the first of up to two readings.
-    pub(crate) first: HashMap<NodeId, Statistics>,
-    /// Each master's load statistics at the second of two readings, for computing rates. Empty if only one reading was
-    /// taken.
-    pub(crate) second: HashMap<NodeId, Statistics>,
-    /// The time between the two measurements, in seconds.
-    pub(crate) seconds: f64,
-    /// When the last measurement was taken, in milliseconds since 1970.
-    pub(crate) at_ms: u64,
-}
+use crate::placement::DEFAULT_PRIORITY;
 
 /// Everything besides the cluster that a balancing policy gets as input.
 pub(crate) struct SnapshotInputs<'a> {
     pub(crate) cluster_ref: &'a ClusterRef,
     pub(crate) queue: &'a Migrations,
     pub(crate) seen: &'a HashMap<NodeId, Result<Probe, NodeError>>,
-    pub(crate) sample: &'a LoadSample,
+    /// The nodes that may not become a master.
+    pub(crate) barred: &'a BTreeSet<NodeId>,
+    pub(crate) load: &'a Load,
+    /// Whether the policy gets the figures of slots.
+    pub(crate) has_statistics: bool,
+    pub(crate) past_plans: Vec<policy::PastPlan>,
     pub(crate) excluded: &'a SlotSet,
     pub(crate) cool_down_ms: u64,
     pub(crate) max_fill_percent: u32,
@@ -40,21 +31,31 @@ pub(crate) struct SnapshotInputs<'a> {
 
 /// Builds the input of a balancing policy.
 pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy::Snapshot {
-    let shards = cluster.shards.iter().zip(0..).map(|(shard, index)| {
-        let mut labels = shard.traits.labels.clone();
-        let (site, sites) = (shard.master_site().map(str::to_owned), Vec::from_iter(shard.sites()));
-        labels.extend(site.clone().map(|site| ("portolan/master-site".to_owned(), site)));
-        labels.extend((!sites.is_empty()).then(|| ("portolan/sites".to_owned(), sites.join(","))));
-        policy::Shard {
-            id: shard.id,
-            index,
-            slots: ranges(&shard.slots),
-            weight: shard.traits.weight,
-            zone: shard.traits.zone.clone().or(site),
-            labels: labels.into_iter().collect(),
-            draining: shard.traits.draining,
-        }
-    });
+    let shards =
+        cluster.shards.iter().zip(&around.load.shards).zip(0..).map(|((shard, load), index)| {
+            let figures = load.figures.iter().map(|it| policy::Figure {
+                metric: it.metric.into(),
+                source: it.source.into(),
+                total: it.total,
+            });
+            let mut labels = shard.traits.labels.clone();
+            let (site, sites) =
+                (shard.master_site().map(str::to_owned), Vec::from_iter(shard.sites()));
+            labels.extend(site.clone().map(|site| ("portolan/master-site".to_owned(), site)));
+            labels.extend(
+                (!sites.is_empty()).then(|| ("portolan/sites".to_owned(), sites.join(","))),
+            );
+            policy::Shard {
+                id: shard.id,
+                index,
+                slots: ranges(&shard.slots),
+                weight: shard.traits.weight,
+                zone: shard.traits.zone.clone().or(site),
+                labels: labels.into_iter().collect(),
+                draining: shard.traits.draining,
+                figures: figures.collect(),
+            }
+        });
     let jobs = || around.queue.jobs.iter();
     let active = jobs().filter(|job| !job.state.is_over() && job.state != JobState::Failed);
     let active = active.flat_map(|job| {
@@ -78,11 +79,11 @@ pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy
         cluster: around.cluster_ref.cluster.to_string(),
         namespace: around.cluster_ref.namespace.to_string(),
         version: cluster.version,
-        sampled_at_ms: around.sample.at_ms,
-        sample_age_ms: around.now_ms.saturating_sub(around.sample.at_ms),
+        sampled_at_ms: around.load.at_ms,
+        sample_age_ms: around.now_ms.saturating_sub(around.load.at_ms),
         shards: shards.collect(),
         nodes: nodes(cluster, around),
-        statistics: statistics(cluster, around.sample),
+        statistics: if around.has_statistics { statistics(cluster, around.load) } else { vec![] },
         active: active.collect(),
         recent,
         limits: policy::Limits {
@@ -95,6 +96,7 @@ pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy
         excluded: ranges(around.excluded),
         trigger: around.trigger,
         seed: seed(cluster.version),
+        past_plans: around.past_plans.clone(),
     }
 }
 
@@ -145,7 +147,10 @@ fn nodes(cluster: &Cluster, around: &SnapshotInputs<'_>) -> Vec<policy::Node> {
         let at = master.and_then(|master| sequence(&master.id));
         let behind =
             at.zip(sequence(&node.id)).map(|(master, replica)| master.saturating_sub(replica));
-        let load = around.sample.first.get(&node.id);
+        let load = around.load.nodes.get(&node.id);
+        let probe = around.seen.get(&node.id).and_then(|it| it.as_ref().ok());
+        let follows =
+            probe.is_some_and(|it| it.is_linked && cluster.shards[index].is_followed_by(it));
         policy::Node {
             id: node.id.to_string(),
             shard: cluster.shards[index].id,
@@ -153,71 +158,50 @@ fn nodes(cluster: &Cluster, around: &SnapshotInputs<'_>) -> Vec<policy::Node> {
                 Role::Master => policy::Role::Master,
                 Role::Slave => policy::Role::Replica,
             },
-            reachable: matches!(around.seen.get(&node.id), Some(Ok(_))),
+            reachable: probe.is_some(),
             lag: behind.filter(|_| node.role == Role::Slave),
             disk_used: load.and_then(|load| load.disk_used),
             disk_total: load.and_then(|load| load.disk_total),
             memory_used: load.and_then(|load| load.memory_used),
             memory_total: load.and_then(|load| load.memory_limit),
+            eviction_policy: load.and_then(|load| load.eviction_policy.clone()),
+            host: node.addr.host().to_owned(),
+            site: node.site().map(str::to_owned),
+            priority: match around.barred.contains(&node.id) && !node.is_drained {
+                true => 0,
+                false => node.placement.priority.unwrap_or(DEFAULT_PRIORITY),
+            },
+            drained: node.is_drained,
+            in_sync: node.role == Role::Slave && follows && node.has_synced && !node.needs_resync,
         }
     });
     nodes.collect()
 }
 
-/// The slot statistics for a policy: per slot if the servers count per slot, otherwise per range. Values that are known
-/// only per master are spread evenly over its slots.
-fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatistics> {
-    let mut statistics = Vec::new();
-    for shard in &cluster.shards {
-        let Some(master) = shard.master() else {
-            continue;
-        };
-        let Some(load) = sample.first.get(&master.id) else {
-            continue;
-        };
-        let keys: u64 = load.slots.iter().map(|slot| slot.keys).sum();
-        let bytes_per_key =
-            load.data_bytes.filter(|_| keys > 0).map(|bytes| bytes as f64 / keys as f64);
-        let count = f64::from(shard.slots.count());
-        let ops_per_slot = load.ops_per_second.map(|ops| ops / count);
-        if load.slots.is_empty() {
-            statistics.extend(shard.slots.ranges().iter().map(|slots| {
-                let share = f64::from(slots.count());
-                policy::SlotStatistics {
-                    range: range(*slots),
-                    keys: None,
-                    bytes: load.data_bytes.map(|bytes| (bytes as f64 * share / count) as u64),
-                    ops_per_second: ops_per_slot.map(|ops| ops * share),
-                    cpu_usec_per_second: None,
-                    network_bytes_per_second: None,
+/// The figures of each slot. Neighbours in a shard that have nothing at all share one entry.
+fn statistics(cluster: &Cluster, load: &Load) -> Vec<policy::SlotStatistics> {
+    let mut statistics: Vec<policy::SlotStatistics> = Vec::new();
+    for (shard, load) in cluster.shards.iter().zip(&load.shards) {
+        for range in shard.slots.ranges().iter().filter(|_| !load.figures.is_empty()) {
+            let mut was_empty = false;
+            for slot in range.first()..=range.last() {
+                let values = Metric::ALL.map(|metric| load.in_slot(metric, slot));
+                let is_empty = values.iter().flatten().all(|it| *it <= 0.0);
+                let [keys, bytes, ops, cpu, network] = values;
+                match statistics.last_mut().filter(|_| was_empty && is_empty) {
+                    Some(last) => last.range.last = slot,
+                    None => statistics.push(policy::SlotStatistics {
+                        range: policy::SlotRange { first: slot, last: slot },
+                        keys: keys.map(|it| it as u64),
+                        bytes: bytes.map(|it| it as u64),
+                        ops_per_second: ops,
+                        cpu_usec_per_second: cpu,
+                        network_bytes_per_second: network,
+                        biggest_key_bytes: load.biggest_key_bytes.get(&slot).copied(),
+                    }),
                 }
-            }));
-            continue;
-        }
-        let second = sample.second.get(&master.id);
-        let second: HashMap<u16, &SlotStatistics> =
-            second.iter().flat_map(|load| &load.slots).map(|slot| (slot.slot, slot)).collect();
-        for first in &load.slots {
-            let then = second.get(&first.slot);
-            let rate = |of: fn(&SlotStatistics) -> Option<u64>| {
-                let (first, then) = (of(first)?, of(then?)?);
-                // A counter that went down was reset.
-                Some(then.checked_sub(first)? as f64 / sample.seconds)
-            };
-            let Some(slots) = SlotRange::single(first.slot) else {
-                continue;
-            };
-            if !shard.slots.contains(slots) {
-                continue;
+                was_empty = is_empty;
             }
-            statistics.push(policy::SlotStatistics {
-                range: range(slots),
-                keys: Some(first.keys),
-                bytes: bytes_per_key.map(|bytes| (bytes * first.keys as f64) as u64),
-                ops_per_second: ops_per_slot,
-                cpu_usec_per_second: rate(|slot| slot.cpu_usec),
-                network_bytes_per_second: rate(|slot| slot.network_bytes),
-            });
         }
     }
     statistics.sort_by_key(|statistics| statistics.range.first);
@@ -227,35 +211,9 @@ fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatist
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::load::Source;
+    use crate::load::samples::load;
     use crate::model::samples::cluster;
-
-    fn sample(cluster: &Cluster) -> LoadSample {
-        let loads = |keys: u64, cpu: u64| {
-            let shards = cluster.shards.iter();
-            let loads = shards.map(|shard| {
-                let slots = shard.slots.iter().take(3).map(|slot| SlotStatistics {
-                    slot,
-                    keys,
-                    cpu_usec: Some(cpu),
-                    network_bytes: None,
-                });
-                let load = Statistics {
-                    ops_per_second: Some(8_192.0),
-                    data_bytes: Some(30_000),
-                    slots: slots.collect(),
-                    ..Statistics::default()
-                };
-                (shard.master().unwrap().id.clone(), load)
-            });
-            loads.collect()
-        };
-        LoadSample {
-            first: loads(100, 5_000),
-            second: loads(100, 9_000),
-            seconds: 2.0,
-            at_ms: 4_000,
-        }
-    }
 
     #[test]
     fn the_snapshot_for_a_policy_has_only_known_values() {
@@ -265,13 +223,19 @@ mod tests {
         let over = queue.add("20".parse().unwrap(), 1, false);
         queue.get_mut(over).unwrap().enter(JobState::Cancelled);
         let excluded = SlotSet::from("7".parse::<SlotRange>().unwrap());
+        let mut load = load(&cluster, (Metric::Keys, Source::Measured), &[(0, 100.0)]);
+        load.at_ms = 4_000;
+        load.shards[0].set_average(Metric::Ops, 3_000.0);
         let shown = snapshot(
             &cluster,
             &SnapshotInputs {
                 cluster_ref: &"ns/c".parse().unwrap(),
                 queue: &queue,
                 seen: &HashMap::new(),
-                sample: &sample(&cluster),
+                barred: &BTreeSet::new(),
+                load: &load,
+                has_statistics: true,
+                past_plans: vec![],
                 excluded: &excluded,
                 cool_down_ms: 1,
                 max_fill_percent: 90,
@@ -283,13 +247,16 @@ mod tests {
         assert_eq!(shown.shards.len(), 2);
         assert_eq!(shown.nodes.len(), 4);
         assert!(shown.nodes.iter().all(|node| !node.reachable));
-        assert_eq!(shown.statistics.len(), 6);
-        let slot = &shown.statistics[0];
-        assert_eq!(slot.keys, Some(100));
-        assert_eq!(slot.bytes, Some(10_000));
-        assert_eq!(slot.cpu_usec_per_second, Some(2_000.0));
-        assert_eq!(slot.network_bytes_per_second, None);
-        assert_eq!(slot.ops_per_second, Some(1.0));
+        let keys = shown.statistics.iter().map(|it| (it.range.to_string(), it.keys.unwrap()));
+        let expected = [("0", 100), ("1-8191", 0), ("8192-16383", 0)];
+        assert!(keys.eq(expected.map(|(range, keys)| (range.to_owned(), keys))));
+        let is_invented =
+            |it: &policy::SlotStatistics| it.ops_per_second.is_some() || it.bytes.is_some();
+        assert!(
+            !shown.statistics.iter().any(is_invented),
+            "an average is not spread over the slots"
+        );
+        assert_eq!(shown.shards[0].figures[1].source, policy::Source::Average);
         assert_eq!(shown.active.len(), 1);
         assert_eq!((shown.active[0].from_shard, shown.active[0].to_shard), (0, 1));
         assert_eq!(shown.recent.len(), 1);

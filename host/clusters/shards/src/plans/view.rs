@@ -5,8 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Plan, PlanState, PlannedMove, RejectedMove};
-use crate::migration::{Amount, Migrations, Terms, time_left};
+use super::{NodeChange, Plan, PlanFigure, PlanState, PlannedMove, RejectedMove};
+use crate::load::Metric;
+use crate::migration::{Amount, JobState, Migrations, Terms, time_left};
 use crate::model::Cluster;
 
 /// A rebalancing plan as users see it. Its slot moves name shards by their index as well as by their id.
@@ -55,6 +56,33 @@ pub struct PlanView {
     /// What clients will notice of the moves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
+    /// The changes of replicas, which are made after the moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_changes: Vec<NodeChangeView>,
+    /// The metric that the policy says the plan evens out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evens_out: Option<Metric>,
+    /// The fullest shard's figures before the plan, as promised, and as measured afterwards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub figures: Vec<PlanFigure>,
+    /// Whether the plan was applied, and the cluster has not been measured since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_measurement: bool,
+    /// Whether the plan has helped, as measured afterwards. Left out if that cannot be told.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_gained: Option<bool>,
+    /// What was measured afterwards, as a sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Message>,
+}
+
+/// A change of a replica, as users see it.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct NodeChangeView {
+    /// What the change does, as a sentence.
+    pub action: Message,
+    #[serde(flatten)]
+    pub change: NodeChange,
 }
 
 /// A slot move of a rebalancing plan, as users see it.
@@ -115,12 +143,29 @@ impl PlanView {
             }
             _ => None,
         };
+        let mut effect = plan.effect.clone().unwrap_or_default();
+        if matches!(state, PlanState::Cancelling | PlanState::Cancelled | PlanState::Failed) {
+            effect.withdraw();
+        }
+        let changes = plan.node_changes.iter();
+        let failure = changes
+            .clone()
+            .filter(|it| it.state == Some(JobState::Failed))
+            .find_map(|it| it.failure.clone());
         Self {
+            node_changes: changes
+                .map(|it| NodeChangeView { action: it.action(cluster), change: it.clone() })
+                .collect(),
+            evens_out: effect.evens_out,
+            awaits_measurement: plan.awaits_measurement(),
+            has_gained: effect.has_gained,
+            verdict: effect.measured_at_ms.map(|_| plan.verdict(&effect)),
+            figures: effect.figures,
             size,
             moved: (dropped.is_some() || jobs.iter().any(|job| job.plan.is_some()))
                 .then_some(moved),
             remaining_ms,
-            reason: open.clone().find_map(|job| job.shown_reason()),
+            reason: open.clone().find_map(|job| job.shown_reason()).or(failure),
             terms: plan.terms.clone(),
             warnings: plan.warnings.clone(),
             id: plan.id,
@@ -153,12 +198,30 @@ pub struct Explanation {
     pub rejected: Vec<Message>,
 }
 
+pub(super) fn shard_name(index: Option<usize>) -> Message {
+    match index {
+        Some(index) => message!("cluster-shard", "shard {index}"),
+        None => message!("cluster-shard-that-is-gone", "a shard that is gone"),
+    }
+}
+
 impl Explanation {
     pub(crate) fn of(plan: &PlanView) -> Self {
-        let shard = |position: Option<usize>| match position {
-            Some(index) => message!("cluster-shard", "shard {index}"),
-            None => message!("cluster-shard-that-is-gone", "a shard that is gone"),
-        };
+        let shard = shard_name;
+        let changes = plan.node_changes.iter().map(|NodeChangeView { action, change }| {
+            let verdict = match &change.refused {
+                Some(refused) => {
+                    message!("cluster-refused-by-host", "refused by the host: {refused}")
+                }
+                None => message!("cluster-can-be-made", "can be made"),
+            };
+            message!(
+                "cluster-node-change-explained",
+                "{action}: {text} ({reason}); {verdict}",
+                text = Message::verbatim(&change.text),
+                reason = change.reason
+            )
+        });
         let planned = plan.moves.iter().map(|step| &step.planned);
         let accepted: Vec<_> = planned.filter(|it| it.refused.is_none()).collect();
         let slots: u32 = accepted.iter().map(|it| u32::from(it.slots.count())).sum();
@@ -203,12 +266,13 @@ impl Explanation {
                 id = plan.id,
                 policy = plan.policy,
                 version = plan.version,
-                count = accepted.len(),
-                plan_count = plan.moves.len(),
+                count = accepted.len()
+                    + plan.node_changes.iter().filter(|it| it.change.refused.is_none()).count(),
+                plan_count = plan.moves.len() + plan.node_changes.len(),
                 score_before = plan.score_before,
                 score_after = plan.score_after
             ),
-            moves: moves.collect(),
+            moves: moves.chain(changes).collect(),
             nothing_to_do: plan.nothing_to_do.clone(),
             rejected: rejected.collect(),
         }

@@ -19,6 +19,7 @@ use crate::model::{Cluster, NewNode, Node, Outage, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::placement::{Placement, spread};
+use crate::plans::KEPT_SNAPSHOTS;
 use crate::store::ClusterStore;
 
 /// Nodes to add, and the credentials that they share.
@@ -206,7 +207,8 @@ impl Provisioner {
                 .delete(Space::Shards, keys::plans(&cluster_ref))
                 .delete(Space::Shards, keys::sequences(&cluster_ref))
                 .put_if(Space::Shards, &holder_key, holder.modified, &holder.document);
-            for key in keys::owned_keys(&stored.document).into_keys() {
+            let snapshots = (0..KEPT_SNAPSHOTS).map(|plan| keys::snapshot(&cluster_ref, plan));
+            for key in keys::owned_keys(&stored.document).into_keys().chain(snapshots) {
                 txn = txn.delete(Space::Shards, key);
             }
             let readings = Readings::load(&self.store, &cluster_ref).await;
@@ -214,6 +216,7 @@ impl Provisioner {
             Ok::<_, ShardsError>((stored.document, readings))
         });
         let (cluster, readings) = deleted.await?;
+        self.nodes.last_loads.forget(&cluster_ref);
         let warnings = self.nodes.release_all(&cluster, &readings).await;
         Ok((!warnings.is_empty()).then(|| PushReport {
             version: cluster.version,

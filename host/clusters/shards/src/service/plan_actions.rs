@@ -9,8 +9,8 @@ use super::plans::{PlanInputs, no_plan};
 use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::keys;
-use crate::migration::{JobAction, Scheduled, Terms};
-use crate::plans::{Plan, PlanState, PlanView};
+use crate::migration::{JobAction, JobState, Scheduled, Terms};
+use crate::plans::{Effect, Plan, PlanState, PlanView};
 
 impl Balancer {
     /// Queues the slot moves of a rebalancing plan as migrations. Each move is checked again first. `max_bytes_per_s`
@@ -43,6 +43,7 @@ impl Balancer {
                 trigger = Message::word(plan.trigger.clone()),
                 policy = plan.policy,
                 count = plan.accepted().count()
+                    + plan.node_changes.iter().filter(|it| it.state.is_some()).count()
             );
             let view = PlanView::of(plan, &inputs.stored.document, &inputs.queue);
             let txn = Txn::new()
@@ -70,6 +71,7 @@ impl Balancer {
             let mut book = || bookings.book(ends?, planned.size()?.bytes).err();
             planned.refused = inputs.checks(cool_down_ms).refuse(planned).or_else(&mut book);
             if planned.refused.is_some() {
+                plan.effect.iter_mut().for_each(Effect::withdraw);
                 continue;
             }
             let id = inputs.queue.add(planned.slots, planned.to_shard, false);
@@ -80,10 +82,25 @@ impl Balancer {
                 job.steps.schedule = plan.is_scheduled.then_some(Scheduled::WithinHours);
             }
         }
-        if plan.accepted().next().is_some() {
+        for at in 0..plan.node_changes.len() {
+            let (earlier, [change, ..]) = plan.node_changes.split_at_mut(at) else { break };
+            if change.refused.is_none() {
+                change.refused = inputs.checks(0).refuse_change(change, earlier);
+                match change.refused {
+                    None => change.state = Some(JobState::Queued),
+                    Some(_) => plan.effect.iter_mut().for_each(Effect::withdraw),
+                }
+            }
+        }
+        if plan.has_work() {
             return Ok(());
         }
-        let reasons = Vec::from_iter(plan.moves.iter().filter_map(|it| it.refused.as_ref()));
+        let reasons = plan
+            .moves
+            .iter()
+            .map(|it| &it.refused)
+            .chain(plan.node_changes.iter().map(|it| &it.refused));
+        let reasons = Vec::from_iter(reasons.flatten());
         Err(message!(
             "cluster-no-move-plan-can-made",
             "no move of plan {id} can be made any more: {reasons}",
@@ -133,7 +150,8 @@ impl Balancer {
                     )));
                 }
             }
-            let (ids, before) = (plan.migrations(), queue.clone());
+            let (ids, before) = (plan.migrations(), (queue.clone(), plan.node_changes.clone()));
+            plan.node_changes.iter_mut().for_each(|it| it.obey(action));
             queue.obey_all(&ids, action, &around).map_err(ShardsError::Conflict)?;
             if max_bytes_per_s.is_some() {
                 plan.terms.max_bytes_per_s = max_bytes_per_s;
@@ -141,7 +159,7 @@ impl Balancer {
                 jobs.for_each(|job| job.terms.max_bytes_per_s = max_bytes_per_s);
             }
             let view = PlanView::of(plan, cluster, &queue);
-            if queue != before {
+            if (&queue, &plan.node_changes) != (&before.0, &before.1) {
                 let text = match action {
                     JobAction::Pause => message!("cluster-plan-paused", "plan {id} was paused"),
                     JobAction::Resume => message!("cluster-plan-resumed", "plan {id} was resumed"),

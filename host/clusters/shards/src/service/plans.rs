@@ -1,37 +1,31 @@
 //! Asks balancing policies for plans of slot moves.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use portolan_consensus::documents::{PutDocument as _, Stored, until_settled};
 use portolan_consensus::{Revision, Space, Txn};
-use portolan_engine::{NodeError, NodeId, Probe, Statistics};
+use portolan_engine::{NodeError, NodeId, Probe};
 use portolan_plugins::Adopter;
-use portolan_sandbox::migration::Trigger;
-use portolan_types::{message, now_ms};
-use tokio::time::{Instant, sleep, timeout};
+use portolan_sandbox::migration::{PastPlan, Snapshot, Trigger};
+use portolan_types::{Message, message, now_ms};
 
-use super::Configurator;
+use super::{Configurator, Failovers};
 use crate::automatic::Automatic;
 use crate::error::ShardsError;
 use crate::keys;
+use crate::load::{Load, Metric};
 use crate::migration::Migrations;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
-use crate::nodes::Nodes;
+use crate::nodes::{Nodes, Purpose};
 use crate::plans::{
-    Assessor, Explanation, LoadSample, MoveChecks, Plan, PlanRequest, PlanView, Plans,
-    SnapshotInputs, snapshot,
+    Assessor, Effect, Explanation, KEPT_SNAPSHOTS, MoveChecks, Plan, PlanRequest, PlanView, Plans,
+    SavedSnapshot, SnapshotInputs, snapshot,
 };
 use crate::policy::{Policies, PolicyFailure};
 use crate::store::ClusterStore;
-
-/// How long a node may take to report its load.
-const STATISTICS: Duration = Duration::from_secs(5);
-/// The time between the two readings of cumulative counters from which rates are computed.
-const WATCH: Duration = Duration::from_secs(1);
 
 /// How long the moves of a plan are measured, for an operator and for a schedule. What is left after that is estimated.
 const MEASURE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(120));
@@ -43,6 +37,8 @@ pub(super) struct PlanInputs {
     pub(super) queue_revision: Revision,
     pub(super) queue: Migrations,
     seen: HashMap<NodeId, Result<Probe, NodeError>>,
+    /// The nodes that may not become a master.
+    barred: BTreeSet<NodeId>,
 }
 
 impl PlanInputs {
@@ -52,11 +48,21 @@ impl PlanInputs {
             cluster: &self.stored.document,
             queue: &self.queue,
             seen: &self.seen,
+            barred: &self.barred,
             excluded: &self.stored.document.settings.excluded_slots,
             cool_down_ms,
             now_ms: now_ms(),
         }
     }
+}
+
+/// A cluster as it was just measured.
+pub(crate) struct Measured {
+    pub(super) inputs: PlanInputs,
+    pub(super) load: Load,
+    /// Whether the single slots were measured.
+    pub(super) has_statistics: bool,
+    pub(crate) plans: Plans,
 }
 
 /// Asks balancing policies for plans of slot moves, and applies the plans.
@@ -65,6 +71,7 @@ pub struct Balancer {
     pub(crate) store: ClusterStore,
     pub(crate) nodes: Nodes,
     pub(crate) configurator: Configurator,
+    pub(crate) failovers: Failovers,
     pub(crate) policies: Arc<dyn Policies>,
     pub(crate) adopter: Adopter,
 }
@@ -81,30 +88,88 @@ impl Balancer {
         request: PlanRequest,
         apply: bool,
     ) -> Result<PlanView, ShardsError> {
+        let measured = Box::pin(self.measure_for(namespace, name, &request)).await?;
+        Box::pin(self.propose(measured, &request, apply)).await
+    }
+
+    /// Measures a cluster for a plan, and learns from that what its earlier plans have achieved.
+    pub(crate) async fn measure_for(
+        &self,
+        namespace: &str,
+        name: &str,
+        request: &PlanRequest,
+    ) -> Result<Measured, ShardsError> {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         stored.document.check_migrates()?;
         self.store.check_terms(&request.terms)?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
         valid.await.map_err(policy_error)?;
-        let inputs = self.inputs(namespace, name).await?;
-        let cluster = &inputs.stored.document;
-        let cool_down_ms = self.cool_down(cluster, &request.trigger.to_string());
-        let sample = self.sample(cluster).await;
-        let shown = snapshot(
+        let purpose = match self.policies.uses_statistics(&request.policy, &binding).await {
+            false => Purpose::Totals,
+            true if request.is_scheduled => Purpose::Schedule,
+            true => Purpose::Request,
+        };
+        self.measure(&cluster_ref, purpose).await
+    }
+
+    /// Measures a cluster, and learns from that what its earlier plans have achieved.
+    pub(super) async fn measure(
+        &self,
+        cluster_ref: &ClusterRef,
+        purpose: Purpose,
+    ) -> Result<Measured, ShardsError> {
+        let turn = self.nodes.last_loads.turn(cluster_ref).await;
+        let inputs =
+            self.inputs(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str()).await?;
+        let plans = self.stored_plans(cluster_ref).await?.1;
+        let load =
+            Box::pin(self.nodes.measure_load(cluster_ref, &inputs.stored.document, purpose, turn))
+                .await;
+        let mut measured =
+            Measured { inputs, load, has_statistics: purpose != Purpose::Totals, plans };
+        measured.plans = Box::pin(self.learn(&measured)).await?;
+        Ok(measured)
+    }
+
+    /// The input of a policy.
+    pub(super) fn snapshot(
+        &self,
+        measured: &Measured,
+        trigger: Trigger,
+        past_plans: Vec<PastPlan>,
+    ) -> Snapshot {
+        let (inputs, cluster) = (&measured.inputs, &measured.inputs.stored.document);
+        snapshot(
             cluster,
             &SnapshotInputs {
                 cluster_ref: &inputs.cluster_ref,
                 queue: &inputs.queue,
                 seen: &inputs.seen,
-                sample: &sample,
+                barred: &inputs.barred,
+                load: &measured.load,
+                has_statistics: measured.has_statistics,
+                past_plans,
                 excluded: &cluster.settings.excluded_slots,
-                cool_down_ms,
+                cool_down_ms: self.cool_down(cluster, &trigger.to_string()),
                 max_fill_percent: self.nodes.options.with(&cluster.settings).max_fill_percent,
-                trigger: request.trigger,
+                trigger,
                 now_ms: now_ms(),
             },
-        );
+        )
+    }
+
+    /// Asks a policy for a plan, checks it and stores it. Applies it too if `apply` is set.
+    pub(crate) async fn propose(
+        &self,
+        measured: Measured,
+        request: &PlanRequest,
+        apply: bool,
+    ) -> Result<PlanView, ShardsError> {
+        let (inputs, cluster) = (&measured.inputs, &measured.inputs.stored.document);
+        let past = measured.plans.past_of(&request.policy, cluster, &inputs.queue);
+        let (shown, binding) =
+            (self.snapshot(&measured, request.trigger, past), inputs.cluster_ref.to_string());
         let proposed = self.policies.propose(
             &request.policy,
             &binding,
@@ -113,18 +178,51 @@ impl Balancer {
             request.budget,
         );
         let proposed = proposed.await.map_err(policy_error)?;
-        let checks = inputs.checks(cool_down_ms);
-        let mut plan =
-            Plan::of(&request, cluster.version, proposed, |planned| checks.refuse(planned));
-        self.assess(&mut plan, &inputs).await;
+        self.store.check_steps_if(!proposed.node_changes.is_empty())?;
+        let evens_out = proposed.evens_out.map(Metric::from);
+        let mut plan = Plan::of(request, proposed, &inputs.checks(shown.limits.cool_down_ms));
+        self.assess(&mut plan, inputs).await;
+        self.assess_changes(&mut plan, inputs).await;
+        if plan.has_work() {
+            let mut effect =
+                Effect::expect(cluster, &measured.load, plan.accepted(), evens_out, plan.scores());
+            effect.figures.retain(|_| !plan.moves.is_empty());
+            plan.effect = Some(effect);
+        }
+        plan.warnings.extend(measured.load.hint().filter(|_| evens_out == Some(Metric::Ops)));
         let stored =
             if self.store.has_steps() { plan.clone() } else { plan.clone().below_level_5() };
-        plan.id = self.add_plan(&inputs, stored).await?.id;
-        if apply && plan.accepted().next().is_some() {
-            let applied = self.apply_plan(namespace, name, plan.id, None).await?;
+        plan.id = self.add_plan(inputs, stored).await?.id;
+        if self.store.has_steps() && (plan.has_work() || !plan.is_scheduled) {
+            self.save_snapshot(inputs, plan.id, shown).await;
+        }
+        if apply && plan.has_work() {
+            let ClusterRef { namespace, cluster } = &inputs.cluster_ref;
+            let applied =
+                self.apply_plan(namespace.as_str(), cluster.as_str(), plan.id, None).await?;
             return Ok(PlanView { warnings: plan.warnings, ..applied });
         }
         Ok(PlanView::of(&plan, cluster, &inputs.queue))
+    }
+
+    /// Keeps the snapshot of a plan. The plan does not depend on that.
+    async fn save_snapshot(&self, inputs: &PlanInputs, id: u64, shown: Snapshot) {
+        let packed = tokio::task::spawn_blocking(move || SavedSnapshot::pack(id, &shown)).await;
+        let Ok(Some(packed)) = packed else { return };
+        let cluster_ref = &inputs.cluster_ref;
+        let key = keys::snapshot(cluster_ref, id);
+        let saved = until_settled(|| async {
+            // The guard keeps the snapshot from outliving a cluster that is deleted meanwhile.
+            let cluster = self.store.cluster(cluster_ref).await?;
+            let (revision, _) = self.store.load_or_default::<SavedSnapshot>(&key).await?;
+            let txn = Txn::new().guard(Space::Shards, keys::cluster(cluster_ref), cluster.modified);
+            Ok::<_, ShardsError>(
+                self.store.commit(txn.put_if(Space::Shards, &key, revision, &packed)).await?,
+            )
+        });
+        if let Err(error) = saved.await {
+            tracing::warn!(cluster = %cluster_ref, %error, "could not keep the snapshot of a plan");
+        }
     }
 
     /// Measures the moves of a new plan, and refuses those that would do harm.
@@ -168,6 +266,37 @@ impl Balancer {
         id: u64,
     ) -> Result<Explanation, ShardsError> {
         Ok(Explanation::of(&self.plan(namespace, name, id).await?))
+    }
+
+    /// The snapshot that a plan was made from, in the JSON that `portolan plugin run` reads.
+    pub async fn plan_snapshot(
+        &self,
+        namespace: &str,
+        name: &str,
+        id: u64,
+    ) -> Result<serde_json::Value, ShardsError> {
+        self.plan(namespace, name, id).await?;
+        let key = keys::snapshot(&self.store.find(namespace, name).await?.0, id);
+        let (_, saved) = self.store.load_or_default::<SavedSnapshot>(&key).await?;
+        saved.unpack().filter(|_| saved.plan == id).ok_or_else(|| {
+            ShardsError::Conflict(message!(
+                "cluster-snapshot-is-not-kept",
+                "the snapshot of plan {id} is not kept, because only those of the last {count} plans are: make a new \
+                 plan with `portolan rebalance`",
+                count = KEPT_SNAPSHOTS
+            ))
+        })
+    }
+
+    /// Why a cluster's schedule makes no plans for now.
+    pub async fn schedule_stop(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Message>, ShardsError> {
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (_, plans) = self.stored_plans(&cluster_ref).await?;
+        Ok(stored.document.automatic.and_then(|it| plans.stop_of(&it)))
     }
 
     /// The settings for automatic balancing of a cluster; none if it is off.
@@ -229,42 +358,16 @@ impl Balancer {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (queue_revision, queue) = self.store.queue(&cluster_ref).await?;
         let probes = self.nodes.probe_all(&stored.document).await;
+        let barred = self.nodes.barred(&stored.document, &probes).await;
         let ids = stored.document.nodes().map(|(_, node)| node.id.clone());
         Ok(PlanInputs {
+            barred,
             seen: ids.zip(probes).collect(),
             cluster_ref,
             stored,
             queue_revision,
             queue,
         })
-    }
-
-    /// Measures the load of the masters.
-    async fn sample(&self, cluster: &Cluster) -> LoadSample {
-        let first = self.loads(cluster).await;
-        let began = Instant::now();
-        let mut slots = first.values().flat_map(|load| &load.slots);
-        let has_totals = slots.any(|slot| slot.cpu_usec.or(slot.network_bytes).is_some());
-        let second = if has_totals {
-            sleep(WATCH).await;
-            self.loads(cluster).await
-        } else {
-            HashMap::new()
-        };
-        LoadSample { first, second, seconds: began.elapsed().as_secs_f64(), at_ms: now_ms() }
-    }
-
-    async fn loads(&self, cluster: &Cluster) -> HashMap<NodeId, Statistics> {
-        let engine = self.nodes.engine(cluster);
-        let masters = cluster.shards.iter().filter_map(|shard| Some((shard.master()?, shard)));
-        let loads = masters.map(|(master, shard)| async move {
-            let access = self.nodes.access(cluster, master).ok()?;
-            let load = engine.statistics(&access, &shard.slots);
-            // A node that does not answer has no statistics.
-            let load = timeout(STATISTICS, load).await.ok()?.ok()?;
-            Some((master.id.clone(), load))
-        });
-        join_all(loads).await.into_iter().flatten().collect()
     }
 
     async fn add_plan(&self, inputs: &PlanInputs, plan: Plan) -> Result<Plan, ShardsError> {

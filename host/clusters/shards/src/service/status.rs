@@ -15,7 +15,9 @@ use crate::keys;
 use crate::migration::{JobView, Migrations};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
+use crate::plans::Plans;
 use crate::restored::yielded;
+use crate::spread;
 use crate::views::ClusterView;
 
 /// How many clusters are probed at a time. The replies of thousands of nodes at once would take much memory.
@@ -35,6 +37,10 @@ pub struct ClusterStatus {
     pub jobs: Vec<JobView>,
     /// Why Portolan has stopped managing a restored cluster in favour of another controller.
     pub yielded: Option<Message>,
+    /// What the policy `spread` would mend.
+    pub needs_spread: Option<Message>,
+    /// Why the cluster's schedule makes no plans for now.
+    pub schedule_stop: Option<Message>,
 }
 
 impl Inventory {
@@ -56,6 +62,17 @@ impl Inventory {
             return false;
         };
         matches!(self.store.here(&cluster_ref).await, Ok(Some(it)) if it.document.is_watched)
+    }
+
+    /// What the policy `spread` would mend. The nodes are asked for their settings only if the topology suggests something.
+    async fn needs_spread(&self, cluster: &Cluster) -> Option<Message> {
+        spread::needs(cluster)
+            .filter(|_| !cluster.is_watched && cluster.check_migrates().is_ok())?;
+        let mut known = cluster.clone();
+        for id in self.nodes.barred(cluster, &self.nodes.probe_all(cluster).await).await {
+            known.change_node(&id, |it| it.placement.priority = Some(0));
+        }
+        spread::needs(&known)
     }
 
     /// The status of one cluster. `None` if the cluster was deleted meanwhile.
@@ -80,7 +97,15 @@ impl Inventory {
         )?;
         self.look(cluster_ref, &mut view, &cluster).await;
         let now_ms = now_ms();
+        let mut schedule_stop = None;
+        if let Some(schedule) = &cluster.automatic {
+            let plans =
+                self.store.load::<Plans>(&keys::plans(cluster_ref), Consistency::Stale).await?;
+            schedule_stop = plans.and_then(|it| it.document.stop_of(schedule));
+        }
         Ok(Some(ClusterStatus {
+            needs_spread: self.needs_spread(&cluster).await,
+            schedule_stop,
             name: cluster_ref.to_string(),
             yielded: (cluster.is_restored && cluster.is_watched).then(|| yielded(cluster_ref)),
             view,

@@ -44,7 +44,7 @@ impl ConditionSource for Shards {
 
 /// What is wrong with a cluster.
 fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
-    let ClusterStatus { name, view, jobs, yielded } = cluster;
+    let ClusterStatus { name, view, jobs, yielded, needs_spread, schedule_stop } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
         let found = [lost(name, index, shard), unwritable(index, shard), open_slots(index, shard)];
         let found = found.into_iter().flatten();
@@ -78,7 +78,23 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let yielded = yielded
         .clone()
         .map(|text| (Message::verbatim("(yielded)"), (TroubleKind::VersionConflict, text)));
-    let found = shards.chain(nodes).chain(jobs).chain(certificates).chain(yielded);
+    let spread = needs_spread.as_ref().map(|need| {
+        let text = message!(
+            "status-spread-needed",
+            "{need}; run `portolan rebalance {name} --policy spread --apply`"
+        );
+        (Message::verbatim("(spread)"), (TroubleKind::SpreadNeeded, text))
+    });
+    let stop = schedule_stop
+        .clone()
+        .map(|text| (Message::verbatim("(balancing)"), (TroubleKind::BalancingStopped, text)));
+    let found = shards
+        .chain(nodes)
+        .chain(jobs)
+        .chain(certificates)
+        .chain(yielded)
+        .chain(spread)
+        .chain(stop);
     let troubles = found.map(|(part, (kind, text))| {
         let (subject, text) = (format!("{name} {part}"), Mode::of(view.watched).mark(text));
         Trouble::new(kind, subject, message!("status-cluster", "cluster {name}: {text}"))
@@ -350,7 +366,14 @@ mod tests {
     }
 
     fn found(node: NodeView, jobs: Vec<JobView>) -> Vec<TroubleKind> {
-        let cluster = ClusterStatus { name: "ns/c".into(), view: view(node), jobs, yielded: None };
+        let cluster = ClusterStatus {
+            name: "ns/c".into(),
+            view: view(node),
+            jobs,
+            yielded: None,
+            needs_spread: None,
+            schedule_stop: None,
+        };
         let troubles = troubles(&cluster, 0).into_iter();
         troubles
             .inspect(|it| {

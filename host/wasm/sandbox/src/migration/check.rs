@@ -1,6 +1,6 @@
 //! Validates the results of a policy. A policy is as untrusted as any plugin.
 
-use super::{Budget, Description, Move, Plan, SlotRange, Snapshot};
+use super::{Budget, Description, Move, NodeChange, Plan, Role, SlotRange, Snapshot};
 
 /// The number of slots in a cluster.
 const SLOTS: usize = 16_384;
@@ -24,11 +24,11 @@ pub(super) fn description(description: &Description) -> Result<(), String> {
 /// Checks a policy's plan of slot moves against the cluster snapshot and the limits (`budget`) that the policy was
 /// given.
 pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<(), String> {
-    within("moves", plan.moves.len(), budget.max_moves as usize)?;
+    let moves = plan.moves.len() + plan.node_changes.len();
+    within("moves", moves, budget.max_moves as usize)?;
     within("rejected moves", plan.rejected.len(), MOST_REJECTED)?;
     within("reasons", plan.nothing_to_do.len(), MOST_REASONS)?;
-    if plan.moves.is_empty() == plan.nothing_to_do.is_empty() {
-        let moves = plan.moves.len();
+    if (moves == 0) == plan.nothing_to_do.is_empty() {
         let reasons = plan.nothing_to_do.len();
         return Err(format!("{moves} moves and {reasons} reasons for having none"));
     }
@@ -44,7 +44,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
         text(&at, &proposed.text)?;
         finite(&format!("{at}: `expected-gain`"), proposed.expected_gain)?;
     }
-    let slots = plan.moves.iter().map(|proposed| count(proposed.range));
+    let slots = plan.moves.iter().map(|proposed| proposed.range.count());
     within("moved slots", slots.sum(), budget.max_slots as usize)?;
     if let Some(most) = budget.max_bytes {
         let sizes = plan.moves.iter().filter_map(|it| it.estimated_bytes);
@@ -52,6 +52,16 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
         if bytes > most {
             return Err(format!("{bytes} moved bytes, and the budget is {most}"));
         }
+    }
+
+    for (position, change) in plan.node_changes.iter().enumerate() {
+        let at = format!("node change {position}");
+        if plan.node_changes[..position].iter().any(|it| it.node == change.node) {
+            return Err(format!("{at}: an earlier change names the same node"));
+        }
+        replica(change, snapshot).map_err(|reason| format!("{at}: {reason}"))?;
+        code(&at, &change.reason)?;
+        text(&at, &change.text)?;
     }
 
     for rejected in &plan.rejected {
@@ -135,8 +145,15 @@ fn valid(range: SlotRange) -> Result<(), String> {
     Err(format!("{first}-{last} is no range within 0 to {}", SLOTS - 1))
 }
 
-fn count(range: SlotRange) -> usize {
-    usize::from(range.last.saturating_sub(range.first)) + 1
+/// Checks that a change names a replica, and a shard other than its own.
+fn replica(change: &NodeChange, snapshot: &Snapshot) -> Result<(), String> {
+    let mut replicas = snapshot.nodes.iter().filter(|it| it.role == Role::Replica);
+    let node = replicas.find(|it| it.id == change.node).ok_or("the cluster has no such replica")?;
+    match change.to_shard {
+        Some(shard) if shard == node.shard => Err(format!("it is in shard {shard} already")),
+        Some(shard) => known(shard, snapshot),
+        None => Ok(()),
+    }
 }
 
 fn known(shard: u64, snapshot: &Snapshot) -> Result<(), String> {
@@ -182,7 +199,7 @@ fn text(at: &str, text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::migration::{ActiveMove, Limits, Rejected, Shard, Trigger};
+    use crate::migration::{ActiveMove, Limits, Node, Rejected, Shard, Trigger};
 
     fn range(first: u16, last: u16) -> SlotRange {
         SlotRange { first, last }
@@ -198,7 +215,12 @@ mod tests {
             zone: None,
             labels: Vec::new(),
             draining: false,
+            figures: Vec::new(),
         };
+        let replica = serde_json::json!({
+            "id": "r", "shard": 7, "role": "Replica", "reachable": true, "host": "h", "priority": 100, "drained": false,
+            "in_sync": true,
+        });
         Snapshot {
             cluster: "c".into(),
             namespace: "n".into(),
@@ -206,7 +228,7 @@ mod tests {
             sampled_at_ms: 0,
             sample_age_ms: 0,
             shards: vec![shard(7, 0, range(0, 99)), shard(8, 1, range(100, 199))],
-            nodes: Vec::new(),
+            nodes: vec![serde_json::from_value::<Node>(replica).unwrap()],
             statistics: Vec::new(),
             active: vec![ActiveMove {
                 range: range(20, 29),
@@ -219,6 +241,7 @@ mod tests {
             excluded: vec![range(10, 19)],
             trigger: Trigger::Manual,
             seed: 0,
+            past_plans: Vec::new(),
         }
     }
 
@@ -248,6 +271,34 @@ mod tests {
                 reason: "no-target".into(),
                 text: "nowhere to go".into(),
             }],
+            node_changes: Vec::new(),
+            evens_out: None,
+        }
+    }
+
+    #[test]
+    fn a_node_change_names_a_replica_once_and_another_shard() {
+        let checked = |changes: &[(&str, Option<u64>)]| {
+            let change = |(node, to_shard): &(&str, Option<u64>)| NodeChange {
+                node: (*node).to_owned(),
+                to_shard: *to_shard,
+                reason: "spread".into(),
+                text: "because".into(),
+            };
+            let node_changes = changes.iter().map(change).collect();
+            plan(&Plan { moves: Vec::new(), node_changes, ..good() }, &snapshot(), &BUDGET)
+        };
+        assert_eq!(checked(&[("r", None)]), Ok(()));
+        assert_eq!(checked(&[("r", Some(8))]), Ok(()));
+        for (changes, expected) in [
+            (&[("x", None)][..], "no such replica"),
+            (&[("r", Some(7))], "in shard 7 already"),
+            (&[("r", Some(9))], "no shard 9"),
+            (&[("r", None), ("r", Some(8))], "the same node"),
+            (&[("r", None); 3], "3 moves, and at most 2"),
+        ] {
+            let error = checked(changes).unwrap_err();
+            assert!(error.contains(expected), "{expected}: {error}");
         }
     }
 
