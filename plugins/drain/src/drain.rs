@@ -9,6 +9,8 @@ use portolan_plugin::{
 };
 use serde::Deserialize;
 
+use crate::by_room;
+
 /// The priority of the moves from the first shard to be emptied. Each further shard's priority is one lower.
 const FIRST_PRIORITY: u32 = 1000;
 /// The maximum number of immovable slot ranges that a plan reports for each shard and reason.
@@ -33,7 +35,7 @@ impl Policy for Drain {
     fn describe() -> Description {
         Description {
             summary: "Empties shards that are to be removed, and spreads their slots over the \
-                      others by weight."
+                      others by weight, or by room where that is short."
                 .to_owned(),
             score: "The slots on the shards to empty, in percent of all slots.".to_owned(),
             triggers: vec![Trigger::Drain, Trigger::Manual],
@@ -66,13 +68,17 @@ impl Policy for Drain {
         if reasons.is_empty() {
             // Empty the shard with the fewest slots first, so that at least one shard is emptied soon.
             leaving.sort_by_key(|&shard| (map.owned(shard), shard));
-            let goals = apportion(&shares(&map, &leaving));
-            spread(&mut map, &mut draft, &goals, &leaving, |map, range, from, to| {
+            let shares = shares(&map, &leaving);
+            let priority = |from| {
+                let rank = leaving.iter().position(|&shard| shard == from).unwrap_or_default();
+                FIRST_PRIORITY.saturating_sub(u32::try_from(rank).unwrap_or(FIRST_PRIORITY))
+            };
+            let (mut by_weight, mut its_draft) = (map.clone(), draft.clone());
+            let goals = apportion(&shares);
+            spread(&mut by_weight, &mut its_draft, &goals, &leaving, |map, range, from, to| {
                 let [giver, taker] = [from, to].map(|shard| map.shards()[shard].index);
-                let rank = leaving.iter().position(|&shard| shard == from);
-                let rank = u32::try_from(rank.unwrap_or_default()).unwrap_or(FIRST_PRIORITY);
                 Why {
-                    priority: FIRST_PRIORITY.saturating_sub(rank),
+                    priority: priority(from),
                     code: "drain",
                     text: format!(
                         "shard {giver} is being emptied and has {} slots left; {} of them go to shard \
@@ -85,6 +91,12 @@ impl Policy for Drain {
                     gain: percent(range.count(), map),
                 }
             });
+            let takers = Vec::from_iter((0..shares.len()).filter(|&shard| shares[shard].takes));
+            if takers.iter().all(|&shard| is_comfortable(&map, &by_weight, shard)) {
+                (map, draft) = (by_weight, its_draft);
+            } else {
+                by_room::place(&mut map, &mut draft, &leaving, &takers, priority);
+            }
             for &shard in &leaving {
                 tell_what_stays(&map, &mut draft, shard, &leaving);
             }
@@ -144,6 +156,12 @@ fn shares(map: &SlotMap, leaving: &[usize]) -> Vec<Share> {
         .collect()
 }
 
+/// Whether what a plan gives a shard leaves a fifth of its room free. The server's tables and buffers grow, too.
+fn is_comfortable(before: &SlotMap, after: &SlotMap, shard: usize) -> bool {
+    let rooms = before.room(shard).zip(after.room(shard));
+    rooms.is_none_or(|(before, after)| after == before && before > 0 || after > before / 5)
+}
+
 /// Reports which slots stay on a shard that should be empty, and why.
 fn tell_what_stays(map: &SlotMap, draft: &mut Draft, shard: usize, leaving: &[usize]) {
     let index = map.shards()[shard].index;
@@ -192,6 +210,6 @@ fn names(map: &SlotMap, shards: &[usize]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn percent(slots: usize, map: &SlotMap) -> f64 {
+pub(crate) fn percent(slots: usize, map: &SlotMap) -> f64 {
     slots as f64 * 100.0 / map.assigned().max(1) as f64
 }

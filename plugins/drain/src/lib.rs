@@ -1,5 +1,6 @@
 //! Portolan migration policy that empties shards, so that they can be removed.
 
+mod by_room;
 mod drain;
 
 pub use drain::{Drain, Settings};

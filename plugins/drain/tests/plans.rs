@@ -5,9 +5,9 @@
 use portolan_drain::Drain;
 use portolan_plugin::{
     Policy,
-    migration::{ActiveMove, Budget, Error, Plan, Shard, Snapshot},
+    migration::{ActiveMove, Budget, Error, Plan, Shard, SlotStatistics, Snapshot},
     policy,
-    testing::clusters::{AMPLE, apply, budgets, cluster, config, range, snapshots, sound},
+    testing::clusters::{AMPLE, apply, budgets, cluster, config, range, snapshots, sound, unknown},
 };
 use proptest::prelude::*;
 
@@ -51,6 +51,54 @@ fn a_draining_shard_is_emptied_over_the_others_by_weight() {
     snapshot.shards[1].weight = 0;
     let plan = self::plan("{}", &snapshot, &AMPLE).unwrap();
     assert_eq!(counts(&apply(&snapshot, &plan)), [8192, 4096, 4096, 0]);
+}
+
+const MIB: u64 = 1 << 20;
+
+/// The last shard is to be emptied. It holds 20 MiB in small slots, and `big` MiB in slot 15000. The others can take
+/// `rooms` MiB.
+fn short_of_room(big: u64, rooms: [u64; 3]) -> Snapshot {
+    let mut snapshot = even();
+    (snapshot.shards[3].draining, snapshot.limits.max_fill_percent) = (true, Some(100));
+    let holds = |range, mib: u64| SlotStatistics { bytes: Some(mib * MIB), ..unknown(range) };
+    snapshot.statistics = vec![
+        holds(range(12_288, 14_999), 10),
+        holds(range(15_000, 15_000), big),
+        holds(range(15_001, 16_383), 10),
+    ];
+    for (node, room) in snapshot.nodes.iter_mut().zip(rooms) {
+        (node.memory_used, node.memory_total) = (Some((100 - room) * MIB), Some(100 * MIB));
+    }
+    snapshot
+}
+
+#[test]
+fn slots_go_where_they_fit() {
+    for (big, rooms) in [(0, [2, 30, 2]), (30, [32, 12, 12]), (30, [12, 12, 32]), (5, [9, 9, 9])] {
+        let snapshot = short_of_room(big, rooms);
+        let plan = plan("{}", &snapshot, &AMPLE).unwrap();
+        assert_eq!(sound(&snapshot, &AMPLE, &plan), Ok(()));
+        assert_eq!(counts(&apply(&snapshot, &plan))[3], 0, "{rooms:?}: {plan:?}");
+        assert!(plan.moves.len() <= 12, "{rooms:?}: {} moves", plan.moves.len());
+        for (shard, room) in (100..).zip(rooms) {
+            let arriving = plan.moves.iter().filter(|it| it.to_shard == shard);
+            assert!(
+                arriving.filter_map(|it| it.estimated_bytes).sum::<u64>() <= room * MIB,
+                "{rooms:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_slot_that_fits_nowhere_stays_and_is_named() {
+    let snapshot = short_of_room(50, [20, 20, 20]);
+    let plan = plan("{}", &snapshot, &AMPLE).unwrap();
+    assert_eq!(apply(&snapshot, &plan).shards[3].slots, [range(15_000, 15_000)]);
+    assert_eq!(
+        (plan.rejected[0].range, plan.rejected[0].reason.as_str()),
+        (range(15_000, 15_000), "no-room")
+    );
 }
 
 #[test]

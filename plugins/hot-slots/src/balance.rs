@@ -22,8 +22,7 @@ pub(crate) struct Balance {
 impl Balance {
     /// Determines which shards take part in balancing: those with a weight, statistics and a reachable master. The
     /// error says why balancing is impossible.
-    pub(crate) fn new(map: &SlotMap, metric: Load) -> Result<Self, String> {
-        let loads = Loads::of(map, metric);
+    pub(crate) fn new(map: &SlotMap, loads: Loads, metric: Load) -> Result<Self, String> {
         let shards = map.shards();
         let average = map.assigned() / shards.len().max(1);
         let allowed = average * MOST_UNKNOWN_PERCENT / 100;
@@ -66,25 +65,19 @@ impl Balance {
             return Err(format!("no shard carries any load (`{name}`)"));
         }
         let sum: f64 = weights.iter().flatten().sum();
-        let mut balance = Self {
-            dues: weights.iter().map(|weight| weight.map(|weight| all * weight / sum)).collect(),
-            carried: Vec::new(),
-            loads,
-            all,
-        };
-        balance.recount(map);
-        Ok(balance)
-    }
-
-    /// Recalculates each shard's load. Slots are added in order, so that the same slots always give exactly the same
-    /// floating-point sum, whatever moved before.
-    pub(crate) fn recount(&mut self, map: &SlotMap) {
-        self.carried = vec![0.0; self.dues.len()];
+        let dues = weights.iter().map(|weight| weight.map(|weight| all * weight / sum)).collect();
+        let mut carried = vec![0.0; shards.len()];
         for slot in 0..SLOTS {
-            if let (Some(owner), Some(load)) = (map.owner(slot), self.loads.get(slot)) {
-                self.carried[owner] += load;
+            if let (Some(owner), Some(load)) = (map.owner(slot), loads.get(slot)) {
+                carried[owner] += load;
             }
         }
+        Ok(Self { loads, dues, carried, all })
+    }
+
+    /// The load of each shard before any move.
+    pub(crate) fn carried(&self) -> Vec<f64> {
+        self.carried.clone()
     }
 
     /// The positions of the shards that take part in balancing.
@@ -124,14 +117,13 @@ impl Balance {
         })
     }
 
-    /// The total load by which shards exceed their fair shares, in percent of all load.
-    pub(crate) fn score(&self) -> f64 {
-        let excess = self.shards().map(|shard| (self.load(shard) - self.due(shard)).max(0.0));
-        self.percent(excess.sum())
-    }
-
-    /// Converts `load` to a percentage of the total load of the shards that take part in balancing.
-    pub(crate) fn percent(&self, load: f64) -> f64 {
-        load * 100.0 / self.all
+    /// The loads by which the shards exceed their shares if they carry `carried`, in percent of all load. They add up like
+    /// the sides of a right triangle, so the fullest shard counts most. The same excess counts more at a smaller shard.
+    pub(crate) fn score(&self, carried: &[f64]) -> f64 {
+        let usual = self.all / self.shards().count() as f64;
+        let squares = self
+            .shards()
+            .map(|it| (carried[it] - self.due(it)).max(0.0).powi(2) * usual / self.due(it));
+        squares.fold(0.0, |sum, it| sum + it).sqrt() * 100.0 / self.all
     }
 }

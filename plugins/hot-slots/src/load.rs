@@ -1,5 +1,6 @@
 //! The load of each slot, and the search for a range with a given load.
 
+use portolan_plugin::balancing::{Snapshot, Source};
 use portolan_plugin::migration::{SlotMap, SlotRange, per_slot, runs};
 
 use crate::Load;
@@ -12,8 +13,21 @@ const GOOD_ENOUGH: f64 = 0.8;
 pub(crate) struct Loads(Vec<Option<f64>>);
 
 impl Loads {
-    pub(crate) fn of(map: &SlotMap, load: Load) -> Self {
-        Self(per_slot(map.snapshot(), load.metric()))
+    /// The loads, and whether some are only the even share of a shard's total.
+    pub(crate) fn of(snapshot: &Snapshot, map: &SlotMap, load: Load) -> (Self, bool) {
+        let (mut loads, mut has_averages) = (per_slot(map.snapshot(), load.metric()), false);
+        for shard in &snapshot.shards {
+            let figure = shard.figure(load.metric()).filter(|it| it.source == Source::Average);
+            let Some(figure) = figure.filter(|it| it.total.is_finite() && it.total >= 0.0) else {
+                continue;
+            };
+            let owned: usize = shard.slots.iter().map(|it| it.count()).sum();
+            for slots in shard.slots.iter().map(|it| it.indices()) {
+                loads.get_mut(slots).unwrap_or_default().fill(Some(figure.total / owned as f64));
+                has_averages = true;
+            }
+        }
+        (Self(loads), has_averages)
     }
 
     /// The total load of the slots for which `counts` returns true. The loads are added in slot order, so the same
@@ -32,9 +46,9 @@ impl Loads {
         self.0[slot].is_some()
     }
 
-    /// The movable slot of a shard with the highest load, and that load. `None` if no slot may move.
+    /// The slot of a shard with the highest load, and that load.
     pub(crate) fn hottest(&self, map: &SlotMap, shard: usize) -> Option<(SlotRange, f64)> {
-        let slots = map.movable(shard).into_iter().flat_map(SlotRange::indices);
+        let slots = (0..self.0.len()).filter(|&slot| map.owner(slot) == Some(shard));
         let loads = slots.filter_map(|slot| Some((slot, self.0[slot]?)));
         let (slot, load) =
             loads.max_by(|(a, one), (b, other)| one.total_cmp(other).then(b.cmp(a)))?;

@@ -1,14 +1,13 @@
 //! The metrics that can count as load.
 
-use portolan_plugin::migration::Metric;
+use portolan_plugin::balancing::{Metric, Shard, Snapshot, Source};
 use serde::Deserialize;
 
 /// The metric by which the policy measures load, such as commands per second.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Load {
     /// Commands per second.
-    #[default]
     Ops,
     /// Microseconds of processor time per second.
     Cpu,
@@ -21,6 +20,17 @@ pub enum Load {
 }
 
 impl Load {
+    /// The best figure of load that a cluster has: processor time if every master that answers counts it for each slot.
+    pub(crate) fn best(snapshot: &Snapshot) -> Self {
+        let counts =
+            |it: &Shard| it.figure(Metric::Cpu).is_some_and(|it| it.source != Source::Average);
+        let has_any = snapshot.statistics.iter().any(|it| it.cpu_usec_per_second.is_some());
+        match has_any && snapshot.shards.iter().all(|it| it.figures.is_empty() || counts(it)) {
+            true => Load::Cpu,
+            false => Load::Ops,
+        }
+    }
+
     pub(crate) fn metric(self) -> Metric {
         match self {
             Load::Ops => Metric::Ops,
@@ -58,7 +68,7 @@ impl Load {
         const MIB: f64 = 1_048_576.0;
         match self {
             Load::Ops => format!("{amount:.0} commands/s"),
-            Load::Cpu => format!("{:.2} processors", amount / 1_000_000.0),
+            Load::Cpu => format!("{:.1} ms/s of CPU", amount / 1_000.0),
             Load::Network => format!("{:.1} MiB/s", amount / MIB),
             Load::Bytes => format!("{:.1} MiB", amount / MIB),
             Load::Keys => format!("{amount:.0} keys"),

@@ -4,9 +4,9 @@
 
 use portolan_hot_slots::HotSlots;
 use portolan_plugin::{
-    Policy,
-    migration::{Budget, MoveOutcome, Plan, RecentMove, SlotRange, SlotStatistics, Snapshot},
-    policy,
+    balancing::{self, Figure, Metric, PastPlan, PlanOutcome, Policy as _, Source, policy},
+    migration::{self, Budget, MoveOutcome, Plan, RecentMove, SlotRange, SlotStatistics, Snapshot},
+    testing::balancing::{of_slots, snapshot as current},
     testing::clusters::{
         AMPLE, SAMPLED_AT_MS, apply, budgets, cluster, config, range, snapshots, sound, unknown,
     },
@@ -15,11 +15,20 @@ use proptest::prelude::*;
 
 fn plan(settings: &str, snapshot: &Snapshot, budget: &Budget) -> Plan {
     let policy: HotSlots = policy(settings).unwrap();
-    policy.propose(snapshot, budget).unwrap()
+    of_slots(policy.propose(&current(snapshot), budget).unwrap())
 }
 
 fn ops(range: SlotRange, ops: f64) -> SlotStatistics {
     SlotStatistics { ops_per_second: Some(ops), ..unknown(range) }
+}
+
+/// The commands of the busiest shard.
+fn fullest(snapshot: &Snapshot) -> f64 {
+    let loads = portolan_plugin::migration::per_slot(snapshot, Metric::Ops);
+    let of = |slots: &[SlotRange]| {
+        slots.iter().flat_map(|it| it.indices()).filter_map(|it| loads[it]).sum()
+    };
+    snapshot.shards.iter().map(|it| of(&it.slots)).fold(0.0, f64::max)
 }
 
 /// Three shards. Slots 100-109 of the first carry a high load.
@@ -39,14 +48,18 @@ fn hot() -> Snapshot {
 #[test]
 fn the_hot_slots_go_to_the_idlest_shard() {
     let plan = plan("{}", &hot(), &AMPLE);
-    let moves: Vec<_> = plan.moves.iter().map(|m| (m.range, m.from_shard, m.to_shard)).collect();
-    // The third shard has room for 4900 commands/s, and the first move uses at least 80 % of that. The second shard has
-    // room for 2100, and the second move uses 80 % of that.
-    assert_eq!(moves, [(range(100, 104), 100, 102), (range(105, 106), 100, 101)]);
-    assert_eq!(
-        plan.moves[0].text,
-        "shard 0 carries 15200 commands/s, 85 % above its share of 8200 commands/s; slots 100-104 carry \
-         4500 commands/s of it, and shard 2 has room for 4900 commands/s"
+    assert!(plan.moves.iter().all(|it| it.from_shard == 100));
+    assert_eq!(plan.moves[0].to_shard, 102);
+    let fullest = fullest(&apply(&hot(), &plan));
+    assert!(fullest <= 8_200.0 * 1.05, "{fullest}");
+    let hot_slots = plan.moves.iter().filter(|it| it.range.first >= 100 && it.range.last <= 109);
+    assert!(hot_slots.map(|it| it.range.count()).sum::<usize>() >= 7, "{:?}", plan.moves);
+    let text = &plan.moves[0].text;
+    assert!(
+        text.starts_with(
+            "shard 0 carries 15200 commands/s, 85 % above its share of 8200 commands/s; slots "
+        ),
+        "{text}"
     );
     assert!(plan.moves[0].priority > plan.moves[1].priority);
 }
@@ -82,8 +95,8 @@ fn slot_too_hot_for_any_shard_is_not_moved() {
     snapshot.statistics = vec![
         ops(range(0, 99), 100.0),
         ops(range(100, 100), 9_000.0),
-        ops(range(101, 5_461), 200.0),
-        ops(range(5_462, 10_922), 3_000.0),
+        ops(range(101, 5_461), 100.0),
+        ops(range(5_462, 10_922), 3_100.0),
         ops(range(10_923, 16_383), 2_700.0),
     ];
     let stuck = plan("{}", &snapshot, &AMPLE);
@@ -93,11 +106,11 @@ fn slot_too_hot_for_any_shard_is_not_moved() {
     assert_eq!(
         stuck.nothing_to_do,
         [
-            "shard 0 carries 9300 commands/s, 86 % above its share of 5000 commands/s; slot 100 alone \
-          carries 9000 commands/s, which would only make shard 2 hot, and the rest is not worth a move"
+            "shard 0 carries 9200 commands/s, 84 % above its share of 5000 commands/s; slot 100 alone \
+          carries 9000 commands/s, and no move can divide a slot"
         ]
     );
-    let picky = plan(r#"{ "min_gain_percent": 62 }"#, &snapshot, &AMPLE);
+    let picky = plan(r#"{ "min_gain_percent": 80 }"#, &hot(), &AMPLE);
     assert_eq!(picky.moves, []);
     assert_eq!(picky.rejected[0].reason, "small-gain");
 }
@@ -115,7 +128,85 @@ fn recently_moved_slots_wait_for_the_cool_down() {
     let resting = plan("{}", &snapshot, &AMPLE);
     assert!(resting.moves.iter().all(|m| m.range.last < 100 || m.range.first > 109));
     snapshot.limits.cool_down_ms = 60_000;
-    assert_eq!(plan("{}", &snapshot, &AMPLE).moves[0].range, range(100, 104));
+    assert_eq!(plan("{}", &snapshot, &AMPLE).moves, plan("{}", &hot(), &AMPLE).moves);
+}
+
+/// Three shards of which only the commands in all are known.
+fn averages(commands: [f64; 3]) -> balancing::Snapshot {
+    let mut snapshot = current(&Snapshot { statistics: vec![], ..hot() });
+    for (shard, total) in snapshot.shards.iter_mut().zip(commands) {
+        shard.figures.push(Figure { metric: Metric::Ops, source: Source::Average, total });
+    }
+    snapshot
+}
+
+#[test]
+fn with_only_averages_one_step_is_tried_and_no_other_until_it_has_helped() {
+    let (policy, mut snapshot) =
+        (policy::<HotSlots>("{}").unwrap(), averages([3_000.0, 10.0, 0.0]));
+    let budget = Budget { max_slots: 1_024, ..AMPLE };
+    for (outcome, moves) in [
+        (None, 1),
+        (Some(PlanOutcome::Pending), 0),
+        (Some(PlanOutcome::NoGain), 0),
+        (Some(PlanOutcome::Gain), 1),
+    ] {
+        snapshot.past_plans = Vec::from_iter(
+            outcome.map(|outcome| PastPlan { evens_out: Some(Metric::Ops), outcome }),
+        );
+        let plan = policy.propose(&snapshot, &budget).unwrap();
+        assert_eq!((plan.moves.len(), plan.score_after), (moves, plan.score_before), "{outcome:?}");
+        for step in plan.moves {
+            assert_eq!((step.range.count(), step.to_shard, step.expected_gain), (1_024, 102, 0.0));
+            assert!(step.text.contains("nothing is promised"), "{}", step.text);
+        }
+    }
+}
+
+#[test]
+fn processor_time_is_preferred_unless_the_settings_speak_of_commands() {
+    let mut snapshot = averages([3_000.0, 10.0, 0.0]);
+    snapshot.statistics = current(&hot()).statistics;
+    for statistics in &mut snapshot.statistics {
+        statistics.cpu_usec_per_second = statistics.ops_per_second.take();
+    }
+    for shard in &mut snapshot.shards {
+        shard.figures.push(Figure { metric: Metric::Cpu, source: Source::Measured, total: 0.0 });
+    }
+    for (settings, metric, reason) in
+        [("{}", Metric::Cpu, "hot"), (r#"{"min_load": 5}"#, Metric::Ops, "trial")]
+    {
+        let plan = policy::<HotSlots>(settings).unwrap().propose(&snapshot, &AMPLE).unwrap();
+        assert_eq!((plan.evens_out, plan.moves[0].reason.as_str()), (Some(metric), reason));
+    }
+}
+
+#[test]
+fn a_schedule_believes_a_little_processor_time_only_if_the_commands_agree() {
+    for (commands, acts) in [([2_000.0; 3], false), ([4_000.0, 1_000.0, 1_000.0], true)] {
+        let mut snapshot =
+            balancing::Snapshot { trigger: balancing::Trigger::Periodic, ..averages(commands) };
+        snapshot.statistics = current(&hot()).statistics;
+        snapshot
+            .statistics
+            .iter_mut()
+            .for_each(|it| it.cpu_usec_per_second = it.ops_per_second.take());
+        let plan =
+            policy::<HotSlots>(r#"{"metric": "cpu"}"#).unwrap().propose(&snapshot, &AMPLE).unwrap();
+        assert_eq!(!plan.moves.is_empty(), acts, "{commands:?}");
+    }
+}
+
+/// The least load that the fullest of three shards can have, if `heavies` cannot be divided and `light` can.
+fn best_possible(heavies: &[f64], light: f64) -> f64 {
+    let placements = (0..3_usize.pow(heavies.len() as u32)).map(|mut choice| {
+        let mut loads = [0.0; 3];
+        for load in heavies {
+            (loads[choice % 3], choice) = (loads[choice % 3] + load, choice / 3);
+        }
+        loads.into_iter().fold(0.0, f64::max)
+    });
+    placements.fold(f64::MAX, f64::min).max((heavies.iter().sum::<f64>() + light) / 3.0)
 }
 
 #[test]
@@ -141,6 +232,19 @@ fn settings() -> impl Strategy<Value = String> {
             f64::from(gain) / 4.0
         )
     })
+}
+
+/// The cluster after a plan, in which the moved keys take room at their targets.
+fn carry_out(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
+    let mut after = apply(snapshot, plan);
+    // The estimate of each move is rounded, so their sum is not what arrives.
+    let sizes = migration::per_slot(snapshot, migration::Metric::Bytes);
+    for node in &mut after.nodes {
+        let moves = plan.moves.iter().filter(|it| it.to_shard == node.shard);
+        let arrived: f64 = moves.flat_map(|it| &sizes[it.range.indices()]).flatten().sum();
+        node.disk_used = node.disk_used.map(|used| used + arrived.round() as u64);
+    }
+    after
 }
 
 /// Generates cluster snapshots with nearly complete statistics, and with enough healthy shards for the balancing policy
@@ -185,16 +289,36 @@ proptest! {
     }
 
     #[test]
+    fn one_plan_brings_the_fullest_shard_near_the_best_possible(
+        heavies in prop::collection::btree_map(0..160_u16, 1..10_000_u32, 0..9),
+        light in prop::array::uniform3(prop_oneof![Just(0_u32), 1..300_u32]),
+    ) {
+        let mut snapshot = Snapshot { statistics: vec![], ..hot() };
+        for block in 0..164_u16 {
+            let (first, last) = (block * 100, (block * 100 + 99).min(16_383));
+            snapshot.statistics.push(ops(range(first, first), heavies.get(&block).map_or(0.0, |it| f64::from(*it))));
+            snapshot.statistics.push(ops(range(first + 1, last), f64::from(light[usize::from(block / 55)])));
+        }
+        let heavies = Vec::from_iter(heavies.into_values().map(f64::from));
+        let all: f64 = snapshot.statistics.iter().filter_map(|it| it.ops_per_second).sum();
+        let best = best_possible(&heavies, all - heavies.iter().sum::<f64>());
+        let plan = plan(r#"{"min_load": 0}"#, &snapshot, &Budget { max_moves: 256, ..AMPLE });
+        let achieved = fullest(&apply(&snapshot, &plan));
+        let most = if plan.moves.is_empty() { 1.1 } else { 1.07 };
+        prop_assert!(achieved <= best * most + 1e-6, "{achieved} where {best} is possible: {:?}", plan.moves);
+    }
+
+    #[test]
     fn once_carried_out_there_is_nothing_left_to_do(
         snapshot in busy(),
         budget in budgets(),
         settings in settings(),
     ) {
         let part = plan(&settings, &snapshot, &budget);
-        let between = apply(&snapshot, &part);
+        let between = carry_out(&snapshot, &part);
         let rest = plan(&settings, &between, &AMPLE);
         prop_assert!((rest.score_before - part.score_after).abs() < 1e-6);
-        let last = plan(&settings, &apply(&between, &rest), &AMPLE);
+        let last = plan(&settings, &carry_out(&between, &rest), &AMPLE);
         prop_assert_eq!(&last.moves, &[], "after {:?}", rest.moves);
         prop_assert!((last.score_before - rest.score_after).abs() < 1e-6);
     }

@@ -5,6 +5,7 @@ export const policy = {
     summary: "Evens out the two shards that differ most.",
     score: "the difference between them, in slots",
     triggers: ["manual", "scale-out"],
+    // Name the metrics that the policy needs, such as "bytes". Without any, `snapshot.statistics` is empty.
     metrics: [],
   }),
 
@@ -40,7 +41,7 @@ export const policy = {
       text: `shard ${most.index} has ${gap} slots more than shard ${fewest.index}`,
       expectedGain: 2 * count,
     };
-    return { moves: [move], scoreBefore: gap, scoreAfter: gap - move.expectedGain, nothingToDo: [], rejected: [] };
+    return { ...nothing(gap), moves: [move], scoreAfter: gap - move.expectedGain, nothingToDo: [] };
   },
 };
 
@@ -52,4 +53,5 @@ const nothing = (score, reason) => ({
   scoreAfter: score,
   nothingToDo: [reason],
   rejected: [],
+  nodeChanges: [],
 });

@@ -12,6 +12,7 @@ class Policy(exports.Policy):
             summary="Evens out the two shards that differ most.",
             score="the difference between them, in slots",
             triggers=[Trigger.MANUAL, Trigger.SCALE_OUT],
+            # Name the metrics that the policy needs, such as Metric.BYTES. Without any, `snapshot.statistics` is empty.
             metrics=[],
         )
 
@@ -40,7 +41,7 @@ class Policy(exports.Policy):
 
         text = f"shard {most.index} has {gap} slots more than shard {fewest.index}"
         move = Move(SlotRange(first, first + count - 1), most.id, fewest.id, 1, "uneven", text, 2.0 * count, None)
-        return Plan([move], float(gap), gap - move.expected_gain, nothing_to_do=[], rejected=[])
+        return Plan([move], float(gap), gap - move.expected_gain, [], [], node_changes=[], evens_out=None)
 
 
 def slots(ranges):
@@ -48,4 +49,4 @@ def slots(ranges):
 
 
 def nothing(score, reason):
-    return Plan([], float(score), float(score), nothing_to_do=[reason], rejected=[])
+    return Plan([], float(score), float(score), [reason], [], node_changes=[], evens_out=None)

@@ -6,17 +6,17 @@ import (
 	"portolan/internal/abi"
 )
 
-//go:wasmexport portolan:migration/policy@0.2.0#describe
+//go:wasmexport portolan:migration/policy@0.3.0#describe
 func describe() uint32 {
 	return abi.Lower(plugin().Describe())
 }
 
-//go:wasmexport portolan:migration/policy@0.2.0#validate
+//go:wasmexport portolan:migration/policy@0.3.0#validate
 func validate(a, b uint32) uint32 {
 	return answer(abi.Argument[[]byte](a, b), func() (struct{}, error) { return struct{}{}, nil })
 }
 
-//go:wasmexport portolan:migration/policy@0.2.0#propose
+//go:wasmexport portolan:migration/policy@0.3.0#propose
 func propose(address uint32) uint32 {
 	arguments := abi.Lift[struct {
 		Snapshot Snapshot

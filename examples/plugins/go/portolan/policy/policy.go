@@ -25,7 +25,7 @@ type Description struct {
 	Summary  string // What it does, in one sentence.
 	Score    string // What the score measures, with its unit.
 	Triggers []Trigger
-	Metrics  []Metric
+	Metrics  []Metric // Without any, the snapshot has no Statistics.
 }
 
 // Trigger is why the daemon asks for a plan.
@@ -64,7 +64,23 @@ type Snapshot struct {
 	Excluded                 []SlotRange
 	Trigger                  Trigger
 	Seed                     uint64 // For breaking ties at random.
+	PastPlans                []PastPlan
 }
+
+// PastPlan is the last applied plan of this policy with one goal.
+type PastPlan struct {
+	EvensOut *Metric
+	Outcome  PlanOutcome
+}
+
+// PlanOutcome is what the daemon has measured after a plan.
+type PlanOutcome uint8
+
+const (
+	Pending PlanOutcome = iota
+	Gain
+	NoGain // The load has not changed since.
+)
 
 // SlotRange has the slots from First to Last, both included.
 type SlotRange struct{ First, Last uint16 }
@@ -84,7 +100,24 @@ type Shard struct {
 	Zone     *string
 	Labels   []Label
 	Draining bool // Move nothing to it.
+	Figures  []Figure
 }
+
+// Figure is what is known about one metric of a shard.
+type Figure struct {
+	Metric Metric
+	Source Source
+	Total  float64
+}
+
+// Source is how well the distribution of a metric over a shard's slots is known.
+type Source uint8
+
+const (
+	Measured Source = iota
+	Sampled
+	Average // Only the shard's total is known: promise nothing about a move.
+)
 
 // Label is what the operator has said about a shard.
 type Label struct{ Name, Value string }
@@ -97,6 +130,11 @@ type Node struct {
 	Reachable                                    bool
 	Lag                                          *uint64 // In bytes, like the rest.
 	DiskUsed, DiskTotal, MemoryUsed, MemoryTotal *uint64
+	EvictionPolicy                               *string
+	Host                                         string
+	Site                                         *string
+	Priority                                     uint32 // A node with 0 never becomes a master.
+	Drained, InSync                              bool
 }
 
 // Role is the role of a node in its shard.
@@ -112,6 +150,7 @@ type SlotStatistics struct {
 	Range                                                 SlotRange
 	Keys, Bytes                                           *uint64
 	OpsPerSecond, CPUUsecPerSecond, NetworkBytesPerSecond *float64
+	BiggestKeyBytes                                       *uint64
 }
 
 // ActiveMove is a move in progress. Its slots still count among those of FromShard.
@@ -142,7 +181,7 @@ const (
 type Limits struct {
 	CoolDownMs      uint64 // How long a slot must stay after a move of it has ended.
 	MaxSlotsPerMove *uint32
-	MaxFillPercent  *uint32 // A shard whose master is this full receives no slots.
+	MaxFillPercent  *uint32 // How full a move may leave its target's nodes.
 }
 
 // Budget limits one plan, over all of its moves.
@@ -155,8 +194,17 @@ type Budget struct {
 type Plan struct {
 	Moves                   []Move
 	ScoreBefore, ScoreAfter float64  // How far the cluster is from the goal; 0 is best.
-	NothingToDo             []string // Why there are no moves. Empty if and only if there are some.
+	NothingToDo             []string // Why there are no moves. Empty if and only if there are moves or node changes.
 	Rejected                []Rejected
+	NodeChanges             []NodeChange
+	EvensOut                *Metric // The metric by which the daemon judges the result.
+}
+
+// NodeChange has a replica take over from its master, or join another shard, which erases its copy of the data.
+type NodeChange struct {
+	Node         string
+	ToShard      *uint64 // Nil for a handover.
+	Reason, Text string
 }
 
 // Move is one proposed move.

@@ -25,6 +25,7 @@ impl Guest for Policy {
             summary: "Evens out the two shards that differ most.".into(),
             score: "the difference between them, in slots".into(),
             triggers: vec![Trigger::Manual, Trigger::ScaleOut],
+            // Name the metrics that the policy needs. Without any, `snapshot.statistics` is empty.
             metrics: Vec::new(),
         }
     }
@@ -85,6 +86,8 @@ impl Guest for Policy {
             score_after: f64::from(gap) - gain,
             nothing_to_do: Vec::new(),
             rejected: Vec::new(),
+            node_changes: Vec::new(),
+            evens_out: None,
         })
     }
 }
@@ -144,5 +147,7 @@ fn nothing(score: u32, reason: &str) -> Plan {
         score_after: score.into(),
         nothing_to_do: vec![reason.into()],
         rejected: Vec::new(),
+        node_changes: Vec::new(),
+        evens_out: None,
     }
 }
