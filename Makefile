@@ -125,12 +125,13 @@ simulate:
 ## `SECONDS=3600` goes on for an hour, `SEED=7` replays. In `PART=sites`, 200 seeds (`RUNS=N`) try to fool the forecast.
 ## In `PART=twins`, as many seeds compare what clients get with Portolan and without it.
 ## In `PART=resharding`, as many seeds move slots under clients, and pause, cancel or disturb the moves.
+## In `PART=balancing`, only on request, as many seeds skew clusters for `hot-slots`, and a balanced one must stay untouched.
 ## `PART=soak`, only on request, checks that memory, descriptors and disk level off under mixed work.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
 faults: export PORTOLAN_FAULTS_RUNS := $(or $(RUNS),200)
 faults: daemon $(if $(filter group soak,$(PART)),,packages)
-	$(if $(filter-out group clusters resharding sites account twins soak,$(PART)),$(error PART is group, clusters, resharding, sites, account, twins or soak))
+	$(if $(filter-out group clusters resharding balancing sites account twins soak,$(PART)),$(error PART is group, clusters, resharding, balancing, sites, account, twins or soak))
 ifeq ($(or $(PART),group),group)
 	cargo test --workspace --test faults -- --nocapture whatever_happens
 endif
@@ -140,6 +141,10 @@ ifeq ($(or $(PART),clusters),clusters)
 endif
 ifeq ($(or $(PART),resharding),resharding)
 	cargo test --workspace --test resharding -- --nocapture --test-threads 1
+	@tests/setup.sh skipped
+endif
+ifeq ($(PART),balancing)
+	cargo test --workspace --test blackbox -- --nocapture --test-threads 1 balancing::seeded a_balanced_cluster_stays
 	@tests/setup.sh skipped
 endif
 ifeq ($(or $(PART),sites),sites)

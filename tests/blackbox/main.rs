@@ -19,6 +19,7 @@ mod stage;
 
 mod access;
 mod backup;
+mod balancing;
 mod budgets;
 mod cluster_tls;
 mod command_line;

@@ -157,6 +157,12 @@ OTHERS = [
         also="binary(=cluster_faults) | binary(=resharding)",
     ),
     stories(
+        "balancing",
+        minutes=4,
+        modules="balancing",
+        subject="host/clusters/shards/src/load* host/clusters/shards/src/plans* plugins/hot-slots plugins/spread plugins/drain",
+    ),
+    stories(
         "dns",
         minutes=3,
         modules="""dns dns_cookies dns_differential dns_dnssec dns_line_data dns_nested_lines dns_observers dns_outages
