@@ -26,6 +26,7 @@ guides! {
     isp_lines: "isp-lines",
     replace_sentinel: "replace-sentinel",
     kvrocks: "kvrocks",
+    scale_and_balance: "scale-and-balance",
     two_sites: "two-sites",
     postgresql: "postgresql",
     production: "production",
