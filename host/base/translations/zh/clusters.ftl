@@ -339,6 +339,7 @@ cluster-shard-these-slots-already = 这些槽位已属于分片 { $from }
 cluster-shard-was-with = 分片 { $index } { $verb }，节点为 { $addrs }
 cluster-shards-all-copies-at-site = 分片 { $all } 各自的所有副本都在同一处，即站点 { $site }：请在别处添加从节点
 cluster-shards-all-copies-on-host = 分片 { $all } 各自的所有副本都在同一处，即主机 { $host }：请在别处添加从节点
+cluster-shards-not-measured = 以下分片未能测量，因为其主节点没有及时应答：{ $shards }
 cluster-site-majority-masters-if-cut = 站点 { $site } 拥有多数主节点，一旦被隔离，它们会继续接受写入，而这些写入随后会丢失：请分散主节点，或设置 `min_replicas_to_write`
 cluster-sizes-are-estimated = 未能测量所有键，大小为估计值；每一步迁移前都会重新测量
 cluster-slot-leaves-comes-back-frees = { $what }：槽位 { $slot } 会迁出再迁回，以解除限制

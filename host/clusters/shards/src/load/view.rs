@@ -154,6 +154,18 @@ impl Measurement {
 }
 
 impl Load {
+    /// Names the shards that have no figures, if there are any.
+    pub(crate) fn gaps(&self) -> Option<Message> {
+        let silent = self.shards.iter().enumerate().filter(|(_, it)| it.figures.is_empty());
+        let shards = Vec::from_iter(silent.map(|(index, _)| index.to_string())).join(", ");
+        (!shards.is_empty()).then(|| {
+            message!(
+                "cluster-shards-not-measured",
+                "these shards were not measured, because their masters have not answered in time: {shards}"
+            )
+        })
+    }
+
     /// Names the setting that would give better figures, if there is one.
     pub(crate) fn hint(&self) -> Option<Message> {
         self.shards.iter().any(|it| it.could_count_more).then(|| {
@@ -210,6 +222,16 @@ fn as_text(name: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shard_without_figures_is_named() {
+        let mut answered = ShardLoad::default();
+        answered.set_average(Metric::Keys, 0.0);
+        let mut load = Load { shards: vec![answered], ..Load::default() };
+        assert_eq!(load.gaps(), None);
+        load.shards.push(ShardLoad::default());
+        assert!(load.gaps().unwrap().to_string().ends_with("in time: 1"));
+    }
 
     #[test]
     fn the_name_of_a_key_becomes_one_short_line_of_printable_text() {

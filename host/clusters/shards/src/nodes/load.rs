@@ -160,7 +160,14 @@ impl Nodes {
             };
             Some(Reading { at, whole, slots })
         };
-        let mut readings = vec![timeout(STATISTICS, read()).await.ok()??];
+        // A busy master may miss one reading, and is the one whose figures matter most.
+        let read = async || match timeout(STATISTICS, read()).await {
+            Ok(None) | Err(_) if master.outage.is_none() => {
+                timeout(STATISTICS, read()).await.ok()?
+            }
+            first => first.ok()?,
+        };
+        let mut readings = vec![read().await?];
         let windows = match purpose {
             Purpose::Totals => 1,
             Purpose::Schedule => WINDOWS.1,
@@ -168,7 +175,7 @@ impl Nodes {
         };
         for _ in 0..windows {
             sleep(WINDOW).await;
-            readings.push(timeout(STATISTICS, read()).await.ok()??);
+            readings.push(read().await?);
             if matches!(&readings[..], [first, second] if second.commands_since(first).is_none_or(|it| it < IDLE))
             {
                 break;

@@ -189,6 +189,7 @@ impl Balancer {
             effect.figures.retain(|_| !plan.moves.is_empty());
             plan.effect = Some(effect);
         }
+        plan.warnings.extend(measured.load.gaps().filter(|_| measured.has_statistics));
         plan.warnings.extend(measured.load.hint().filter(|_| evens_out == Some(Metric::Ops)));
         let stored =
             if self.store.has_steps() { plan.clone() } else { plan.clone().below_level_5() };
