@@ -8,7 +8,9 @@
 mod tests;
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
+use portolan_tests::hash_slot;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -72,6 +74,8 @@ pub(crate) struct Findings {
     pub(crate) evicted: usize,
     /// The lost keys that events count.
     pub(crate) reported: usize,
+    /// The slots of the step that an event reports as lost.
+    pub(crate) lost_step: Option<RangeInclusive<u16>>,
     pub(crate) out_of_memory: Vec<String>,
     pub(crate) refusals: Vec<String>,
     pub(crate) stop: Option<Stop>,
@@ -135,6 +139,14 @@ pub(crate) fn reported_keys(events: &[Event]) -> usize {
     events.iter().filter(|event| event.kind == "writes-lost").filter_map(count).sum()
 }
 
+pub(crate) fn lost_step(events: &[Event]) -> Option<RangeInclusive<u16>> {
+    events.iter().filter(|event| event.kind == "writes-lost").find_map(|event| {
+        let (slots, _) = event.text.split_once("had confirmed the slots ")?.1.split_once(' ')?;
+        let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    })
+}
+
 fn consented_evictions(scenario: &Scenario, found: &Findings) -> usize {
     if scenario.may_evict() { found.evicted } else { 0 }
 }
@@ -143,7 +155,13 @@ fn losses_are_reported(scenario: &Scenario, found: &Findings) -> Option<Harm> {
     let Audit { missing_old, missing_fresh, damaged, .. } = &found.audit;
     let missing = missing_old.len() + missing_fresh.len();
     let lost = missing.saturating_sub(consented_evictions(scenario, found)) + damaged.len();
-    (lost > found.reported).then(|| {
+    // A step is counted before it begins, and takes along the keys that clients create in its slots until it ends. So
+    // "at least" is all that can be said of those, if nothing is missing anywhere else.
+    let is_in_step =
+        |key: &String| found.lost_step.as_ref().is_some_and(|it| it.contains(&hash_slot(key)));
+    let is_one_step = [missing_old, missing_fresh, damaged].into_iter().flatten().all(is_in_step);
+    let counted = if is_one_step { missing_old.len() + damaged.len() } else { lost };
+    (counted.min(lost) > found.reported).then(|| {
         let examples = [missing_old, missing_fresh, damaged].map(|keys| &keys[..keys.len().min(3)]);
         Harm::UnreportedLoss(format!("{lost} keys, {} reported: {examples:?}", found.reported))
     })

@@ -10,7 +10,7 @@ use crate::defects::Defect;
 use crate::disturbance::{self, Death, Outset};
 use crate::memory::{Weights, evicted_keys};
 use crate::operator::{self, Move};
-use crate::oracle::{Account, Audit, Figures, Findings, reported_keys};
+use crate::oracle::{Account, Audit, Figures, Findings, lost_step, reported_keys};
 use crate::scenario::{Disturbance, Limit, Operation};
 use crate::sessions::{Session, Sessions};
 use crate::slots::{Claims, Slots};
@@ -64,11 +64,13 @@ pub(crate) async fn play(testbed: &mut Testbed, defect: Option<Defect>) -> Findi
     let audit = audit(testbed, &dataset, &sessions, &writes, seen.death.as_ref()).await;
     testbed.note("the audit is done");
 
+    let events = testbed.events().await;
     let size = |slots| true_size(&dataset, &writes, slots);
     Findings {
         audit,
         evicted: evicted_keys(testbed).await,
-        reported: reported_keys(&testbed.events().await),
+        reported: reported_keys(&events),
+        lost_step: lost_step(&events),
         stop: seen.stop,
         unconfirmed_keys: seen.unconfirmed_keys,
         open_slots: last_claims.open,

@@ -25,6 +25,17 @@ fn a_count_must_cover_the_loss() {
 }
 
 #[test]
+fn only_new_keys_in_the_slots_of_a_lost_step_may_exceed_its_count() {
+    let harms = |reported, fresh: &str| {
+        let mut found = Findings { reported, lost_step: Some(0..=5_000), ..losing(10) };
+        found.audit.missing_fresh.push(fresh.to_owned());
+        judge(&scenario(), &found).len()
+    };
+    assert_eq!(["b", "a"].map(hash_slot), [3_300, 15_495]);
+    assert_eq!([harms(10, "b"), harms(9, "b"), harms(10, "a")], [0, 1, 1]);
+}
+
+#[test]
 fn no_count_excuses_more_than_one_step() {
     let lost = STEP_KEYS + 1;
     let harms = judge(&scenario(), &Findings { reported: lost, ..losing(lost) });
