@@ -64,16 +64,20 @@ async fn a_cluster_is_shown_as_tables_and_a_map_of_its_slots() {
         node("1", "master", &addrs[2], &ids[2]),
         node("", "slave", &addrs[3], &ids[3]),
         String::new(),
-        "SHARD  SLOTS".to_owned(),
-        "0      0-8191".to_owned(),
-        "1      8192-16383".to_owned(),
+        "SHARD  SLOTS       KEYS     DISK".to_owned(),
+        "0      0-8191      about 0  ".to_owned(),
+        "1      8192-16383  about 0  ".to_owned(),
         String::new(),
         "   0               4096            8192            12288".to_owned(),
         format!("0  {half}{none}   8192   50.0%"),
         format!("1  {none}{half}   8192   50.0%"),
         "One column is 256 slots. █ all of them, ▒ some, · none".to_owned(),
     ];
-    assert_eq!(shown.lines().collect::<Vec<_>>(), expected);
+    let mut lines = Vec::from_iter(shown.lines());
+    assert!(lines[8].ends_with("COMMANDS/S") && lines[9].contains(" of data; "), "{shown}");
+    // The rest of these rows depends on the machine.
+    (8..11).for_each(|at| lines[at] = &lines[at][..expected[at].len()]);
+    assert_eq!(lines, expected);
 
     let json = stage.portolan("cluster show ns/c --json").await.json();
     let asked = stage.client().get(crate::stage::CLUSTER).await.json();

@@ -57,7 +57,9 @@ def test_a_replica_set_is_created_placed_drained_and_resumed(daemon, visit, keep
     send(page, "Add a replica", {"Address": second.address, "Site": "west", "Priority": 0})
     expect(row(page, first.address)).to_contain_text("Site east · Priority 10")
     expect(row(page, second.address)).to_contain_text("Site west · Priority 0")
-    expect(page.locator("main h2")).to_have_text(["Cluster", "Nodes", "Topology", "Last events"])
+    cards = ["Cluster", "What the shards hold", "Nodes", "Topology", "Last events"]
+    # The chart of the lag appears with its first samples.
+    expect(page.locator("main h2", has_not_text="Lag of")).to_have_text(cards)
     expect(page.locator("[data-error]")).to_have_count(0)
     follow(page, second.address)
     send(page, "Change site and priority", {"Priority": ""})

@@ -9,15 +9,24 @@ use serde_json::json;
 use super::seeded::number_in;
 use super::servers::{FIRST_SHARD, can_count, even, figure, fullest, three_shards};
 use super::traffic::{Command, Traffic};
-use crate::scene::{portolan, throughout};
+use crate::scene::{Scene, portolan, throughout};
 use crate::stage::{key_in, on_servers};
+
+/// Waits until the traffic flows.
+async fn first_shard_is_hot(scene: &Scene) {
+    let is_hot = async || {
+        let shares = scene.shares_of_commands().await;
+        (shares[0] > 0.9).then_some(()).ok_or(format!("{shares:?}"))
+    };
+    scene.until("the first shard gets the commands", is_hot).await;
+}
 
 on_servers!(a_schedule_tries_one_step_against_a_hot_key_and_waits_for_another_load: redis_7, kvrocks);
 async fn a_schedule_tries_one_step_against_a_hot_key_and_waits_for_another_load(flavour: Flavour) {
     ahead_of_other_tests();
     let scene = three_shards(flavour, false).await;
     let traffic = Traffic::start(scene.nodes[0].addr(), Command::Get, vec![(key_in(100), 3_000.0)]);
-    assert!(scene.shares_of_commands().await[0] > 0.9);
+    first_shard_is_hot(&scene).await;
     scene.answers(200, "PUT", "/automatic", json!({"policy": "hot-slots", "interval_s": 10})).await;
     let notice = scene.trouble("balancing-stopped").await;
     assert!(notice.contains("no gain") && notice.contains("nothing was promised"), "{notice}");
@@ -54,7 +63,7 @@ async fn a_slot_that_no_move_can_relieve_is_named(flavour: Flavour) {
     let scene = three_shards(flavour, true).await;
     let _traffic =
         Traffic::start(scene.nodes[0].addr(), Command::Get, vec![(key_in(100), 3_000.0)]);
-    assert!(scene.shares_of_commands().await[0] > 0.9);
+    first_shard_is_hot(&scene).await;
     let plan = scene.rebalance(json!({"policy": "hot-slots"})).await;
     assert_eq!(plan["state"], "nothing-to-do", "{plan}");
     assert!(plan["nothing_to_do"][0].to_string().contains("slot 100 alone"), "{plan}");
@@ -75,8 +84,11 @@ async fn a_balanced_cluster_stays_untouched() {
             .await;
         tokio::time::sleep(time).await;
         let last = scene
-            .until("the schedule has looked", async || {
-                scene.all_plans().await.pop().ok_or_else(String::new)
+            .until("the schedule has seen the load in the best figure", async || {
+                let last = scene.all_plans().await.pop().unwrap_or_default();
+                let unit = if can_count(flavour) { "of CPU" } else { "commands/s" };
+                let has_seen = last["nothing_to_do"].to_string().contains(unit);
+                has_seen.then(|| last.clone()).ok_or(last.to_string())
             })
             .await;
         eprintln!("{flavour:?}: plan {}: {}", last["id"], last["nothing_to_do"]);
@@ -85,11 +97,6 @@ async fn a_balanced_cluster_stays_untouched() {
             0,
             "{flavour:?}\n{}",
             scene.story().await
-        );
-        assert_eq!(
-            last["nothing_to_do"].to_string().contains("of CPU"),
-            can_count(flavour),
-            "{last}"
         );
     });
     join_all(runs).await;

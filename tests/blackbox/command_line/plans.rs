@@ -45,7 +45,11 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
     assert!(applied.stderr.contains(": done"), "{}", applied.stderr);
     let applied = applied.done();
     assert!(applied.contains("1 migration queued"), "{applied}");
-    assert!(applied.ends_with("1 migration done\n"), "{applied}");
+    let (_, result) = applied.split_once("1 migration done\n").expect(&applied);
+    assert!(
+        result.ends_with(&format!("Result: plan {id} of even-slots has helped\n")),
+        "{applied}"
+    );
     stage.portolan(&apply).await.failed(4);
     stage.portolan("plan show ns/c 99").await.failed(3);
     eventually("the plan is done", async || {
