@@ -144,5 +144,7 @@ async fn a_policy_logs_and_stays_reproducible() {
         "the plan is valid",
     ];
     assert_has(&printed, &expected);
-    assert_eq!(printed.matches("a policy has no clock").count(), 3);
+    let calls = printed.matches(expected[1]).count();
+    assert_eq!(printed.matches(expected[0]).count(), calls);
+    assert_eq!(printed.matches("a policy has no clock").count(), 3 * calls);
 }
