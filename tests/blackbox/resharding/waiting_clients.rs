@@ -9,7 +9,7 @@ use portolan_tests::{
     needs_kvrocks,
 };
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{SLOTS, two_shards};
 use crate::scene::Scene;
@@ -72,6 +72,27 @@ async fn kvrocks_clients_that_wait_for_a_moved_stream_are_freed() {
         assert!(timeout(FOR_EVER, waiter.receive()).await.is_ok(), "a client hangs");
     }
     are_connected(bystanders).await;
+}
+
+#[tokio::test]
+async fn the_next_leader_frees_the_clients_that_have_waited_since_before_the_move() {
+    needs_kvrocks!();
+    let mut scene = two_shards(&kvrocks(), 1).await;
+    let (moved, staying) = (key_in(5), key_in(500));
+    scene.nodes[0].call(&["XADD", &moved, "*", "field", "value"]).await;
+    let mut waiter =
+        blocked(&scene.nodes[0], &["XREAD", "BLOCK", "0", "STREAMS", &moved, "$"]).await;
+    scene.moves(json!({"target": 1, "slot": "0-9"})).await;
+    scene.group.kill9_all();
+    // Servers count a client's silence in whole seconds.
+    sleep(Duration::from_secs(3)).await;
+    let mut later = scene.nodes[0].client().await;
+    later.send(&["XREAD", "BLOCK", "0", "STREAMS", &staying, "$"]).await.unwrap();
+
+    scene.group.restart_all().await;
+    assert!(timeout(FOR_EVER, waiter.receive()).await.is_ok(), "a client hangs");
+    scene.nodes[0].call(&["XADD", &staying, "*", "field", "value"]).await;
+    assert!(later.receive().await.is_ok(), "a client that came after the move is disconnected");
 }
 
 #[tokio::test]

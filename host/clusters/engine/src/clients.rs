@@ -23,8 +23,8 @@ impl<'a> Client<'a> {
         self.field(name).parse().unwrap_or(0)
     }
 
-    pub(crate) fn is_silent(self) -> bool {
-        self.number("idle") >= STRANDED_AFTER.as_secs()
+    pub(crate) fn is_silent_for(self, time: Duration) -> bool {
+        self.number("idle") >= time.as_secs()
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
             ClientList("id=7 name=idle=9 idle=1 qbuf-free=20 qbuf=3 cmd=client|list\n".into());
         let client = list.iter().next().unwrap();
         assert_eq!((client.number("qbuf"), client.field("cmd")), (3, "client|list"));
-        assert!(!client.is_silent());
+        assert!(!client.is_silent_for(STRANDED_AFTER));
         assert_eq!(client.field("user"), "");
     }
 }

@@ -138,8 +138,8 @@ pub trait EngineCommands: Engine {
     }
 
     /// Disconnects the clients that a migration or a pause of writes has left without an answer, and returns their
-    /// number. Finds only those that have waited for [`STRANDED_AFTER`](crate::STRANDED_AFTER).
-    async fn free_clients(&self, _: &NodeAccess) -> Result<usize, NodeError> {
+    /// number. That has ended `ago`, which is at least [`STRANDED_AFTER`](crate::STRANDED_AFTER).
+    async fn free_clients(&self, _: &NodeAccess, _ago: Duration) -> Result<usize, NodeError> {
         Ok(0)
     }
 

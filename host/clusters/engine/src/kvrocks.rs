@@ -354,8 +354,8 @@ impl EngineCommands for Kvrocks {
         self.links.run(node, [probe::harmless_write()]).await
     }
 
-    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
-        self.disconnect_stream_readers(node).await
+    async fn free_clients(&self, node: &NodeAccess, ago: Duration) -> Result<usize, NodeError> {
+        self.disconnect_stream_readers(node, ago).await
     }
 
     async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {

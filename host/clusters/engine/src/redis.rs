@@ -403,13 +403,15 @@ impl EngineCommands for Redis {
         self.find_hot_keys(node, time).await
     }
 
-    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
+    async fn free_clients(&self, node: &NodeAccess, _: Duration) -> Result<usize, NodeError> {
         if self.valkey_release(node).await?.is_none() {
             return Ok(0);
         }
         // After a pause of writes, Valkey 9.1 never goes on with a command of which it had read only a part.
         clients::disconnect(&self.links, node, |it| {
-            it.field("flags") == "N" && it.number("qbuf") > 0 && it.is_silent()
+            it.field("flags") == "N"
+                && it.number("qbuf") > 0
+                && it.is_silent_for(clients::STRANDED_AFTER)
         })
         .await
     }

@@ -10,6 +10,7 @@ mod probe;
 mod session;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
@@ -423,11 +424,11 @@ impl EngineCommands for Standalone {
         Err(no_slots())
     }
 
-    async fn free_clients(&self, node: &NodeAccess) -> Result<usize, NodeError> {
-        self.server().free_clients(node).await
+    async fn free_clients(&self, node: &NodeAccess, ago: Duration) -> Result<usize, NodeError> {
+        self.server().free_clients(node, ago).await
     }
 
-    async fn pause(&self, node: &NodeAccess, time: std::time::Duration) -> Result<(), NodeError> {
+    async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {
         self.server().pause(node, time).await
     }
 

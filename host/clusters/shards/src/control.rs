@@ -180,7 +180,9 @@ impl Controller {
             Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
         let tracking = Box::pin(tracking::run(&self.shards, cluster_ref, worker.part("tracking")));
         let plans = Box::pin(plans::run(&self.shards, cluster_ref, ended, worker.part("plans")));
-        tokio::join!(migrations, balance, plans, ended.run_until_cancelled(tracking));
+        let clients = Box::pin(nodes.free_forgotten_clients(cluster_ref));
+        let others = ended.run_until_cancelled(async { tokio::join!(tracking, clients) });
+        tokio::join!(migrations, balance, plans, others);
     }
 }
 

@@ -1,6 +1,8 @@
 //! Clients that wait in a blocking command. Kvrocks does not wake them when their key moves to another node, and does
 //! not say for which key they wait.
 
+use std::time::Duration;
+
 use super::Kvrocks;
 use crate::clients::{ClientList, disconnect};
 use crate::info::number;
@@ -24,16 +26,18 @@ impl Kvrocks {
         Ok(blocking.map(|it| it.to_ascii_uppercase()).collect())
     }
 
-    /// Disconnects the clients that have been reading a stream without an answer for some time.
+    /// Disconnects the clients that have been reading a stream without an answer for at least `time`.
     pub(super) async fn disconnect_stream_readers(
         &self,
         node: &NodeAccess,
+        time: Duration,
     ) -> Result<usize, NodeError> {
         let info = self.text(node, &["INFO", "clients"]).await?;
         if number(&info, "blocked_clients") == Some(0) {
             return Ok(0);
         }
         let reads_stream = |name: &str| STREAM_READS.iter().any(|it| it.eq_ignore_ascii_case(name));
-        disconnect(&self.links, node, |it| reads_stream(it.field("cmd")) && it.is_silent()).await
+        disconnect(&self.links, node, |it| reads_stream(it.field("cmd")) && it.is_silent_for(time))
+            .await
     }
 }

@@ -410,8 +410,8 @@ impl Door<'_> {
         self.commands()?.track_hot_keys(&self.admit(master, Warrant::Ordered).await?, time).await
     }
 
-    pub(crate) async fn free_clients(self, node: &Node) -> Result<usize, NodeError> {
-        self.commands()?.free_clients(&self.admit(node, Warrant::Undo).await?).await
+    pub(crate) async fn free_clients(self, node: &Node, ago: Duration) -> Result<usize, NodeError> {
+        self.commands()?.free_clients(&self.admit(node, Warrant::Undo).await?, ago).await
     }
 }
 

@@ -1,12 +1,12 @@
 //! Frees the clients that a server leaves without an answer after a migration or a planned failover.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_engine::{NodeId, STRANDED_AFTER};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Nodes;
 use crate::names::ClusterRef;
@@ -31,7 +31,7 @@ impl Nodes {
         tokio::spawn(async move {
             loop {
                 sleep_until(due).await;
-                nodes.free_clients(&cluster_ref, &id).await;
+                nodes.free_clients(&cluster_ref, &id, STRANDED_AFTER).await;
                 let mut all = nodes.due_checks.0.lock();
                 match all.get(&id).filter(|last| **last > due) {
                     Some(last) => due = *last,
@@ -44,14 +44,37 @@ impl Nodes {
         });
     }
 
-    async fn free_clients(&self, cluster_ref: &ClusterRef, id: &NodeId) {
+    /// Repeats the checks that an earlier leader may not have lived to make: at the sources of migrations, and at replaced
+    /// masters. If a check was made, no client has waited since before it.
+    pub(crate) async fn free_forgotten_clients(&self, cluster_ref: &ClusterRef) {
+        let mut ends = BTreeMap::new();
+        for job in self.store.jobs(cluster_ref).await.into_iter().filter(|it| !it.slot_only) {
+            if let Some((source, at_ms)) = job.source.zip(job.ended_at_ms) {
+                let last = ends.entry(source).or_insert(at_ms);
+                *last = at_ms.max(*last);
+            }
+        }
+        if let Ok(Some(stored)) = self.store.here(cluster_ref).await
+            && stored.document.uses_gossip()
+        {
+            let replaced = stored.document.shards.into_iter().filter_map(|it| it.replaced);
+            ends.extend(replaced.map(|id| (id, self.store.group.now_ms())));
+        }
+        sleep(STRANDED_AFTER + SLACK).await;
+        for (id, at_ms) in ends {
+            let ago = Duration::from_millis(self.store.group.now_ms().saturating_sub(at_ms));
+            self.free_clients(cluster_ref, &id, ago.max(STRANDED_AFTER)).await;
+        }
+    }
+
+    async fn free_clients(&self, cluster_ref: &ClusterRef, id: &NodeId, ago: Duration) {
         let Ok(Some(stored)) = self.store.here(cluster_ref).await else {
             return;
         };
         let Ok((_, node)) = stored.document.find_node(id.as_str()) else {
             return;
         };
-        match self.door(&stored.document).free_clients(node).await {
+        match self.door(&stored.document).free_clients(node, ago).await {
             Ok(0) => {}
             Ok(clients) => {
                 tracing::info!(addr = %node.addr, clients, "disconnected clients that were left without an answer")
