@@ -12,6 +12,7 @@ use crate::failover::RoleSwitch;
 use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::slots::SlotRange;
 use crate::standing::StandingConnection;
 use crate::topology::{Pushed, Topology};
 
@@ -19,6 +20,14 @@ use crate::topology::{Pushed, Topology};
 /// place.
 #[async_trait]
 pub trait EngineCommands: Engine {
+    /// Sends a write to one of `slots` that changes no data. The error is the one that a client would get.
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError>;
+
+    /// Tells a Sentinel to begin a failover of the master that it knows as `name`. The Sentinel chooses the replica.
+    async fn fail_over_by(&self, sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
+        crate::sentinel::fail_over(sentinel, name).await
+    }
+
     /// Keeps a replica from connecting to its master, because that master may restart with less data than the replica
     /// has. This state survives topology updates, and ends with [`EngineCommands::release`] or when the node becomes a
     /// master. Idempotent.

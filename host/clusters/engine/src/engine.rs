@@ -208,9 +208,6 @@ pub trait Engine: Send + Sync {
         Ok(FailoverSettings::default())
     }
 
-    /// Sends a write to one of `slots` that changes no data. The error is the one that a client would get.
-    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError>;
-
     /// Whether a node keeps its topology on disk, and so still has it after a restart. The state of its migrations is
     /// lost in any case.
     async fn persists_topology(&self, _: &NodeAccess) -> Result<bool, NodeError> {

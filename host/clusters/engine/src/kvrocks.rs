@@ -152,10 +152,6 @@ impl Engine for Kvrocks {
         risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
-        write_test::run(EngineKind::Kvrocks, node, slots).await
-    }
-
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         rehearsal::run(EngineKind::Kvrocks, ClusterMode::Sharded, node).await
     }
@@ -276,6 +272,10 @@ impl Engine for Kvrocks {
 
 #[async_trait]
 impl EngineCommands for Kvrocks {
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Kvrocks, node, slots).await
+    }
+
     async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
         disk::try_out(&self.links, node).await
     }

@@ -99,8 +99,7 @@ pub use self::redis::Redis;
 pub use self::release::Release;
 pub use self::sample::{KeyComparison, KeySample, SampleMatch};
 pub use self::sentinel::{
-    Hello, WatchedMaster, fail_over_by_sentinel, listen_to_sentinels, votes_needed,
-    watched_by_sentinel,
+    Hello, WatchedMaster, listen_to_sentinels, votes_needed, watched_by_sentinel,
 };
 pub use self::settings::{MIGRATE_TYPE, replaced_settings};
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};

@@ -30,7 +30,7 @@ pub struct NodeAccess {
     /// If set, commands go only to the server process with this [`Probe::process`]. If another process answers, they
     /// fail as unreachable.
     pub process: Option<String>,
-    /// Whether to leave out the harmless writes by which a probe tests a server.
+    /// Whether to leave out the harmless writes by which a probe and a profile test a server.
     pub is_read_only: bool,
     /// How long connecting and each answer may take. The engine's own timeouts of a few seconds apply if they are
     /// longer.
@@ -207,6 +207,8 @@ pub struct Probe {
     pub lineage: Option<Lineage>,
     /// Why the node refuses writes; for a replica, why it might refuse them as a master.
     pub write_refusal: Option<WriteRefusal>,
+    /// Whether only a trial write can tell if the master refuses writes, and this probe was read-only.
+    pub needs_trial_write: bool,
     /// Whether the node answers clients with `CLUSTERDOWN` although it has a topology.
     pub is_cluster_down: bool,
     /// Whether the node uses gossip and knows no other node.
@@ -255,6 +257,7 @@ impl Probe {
             release: None,
             lineage: None,
             write_refusal: None,
+            needs_trial_write: false,
             is_cluster_down: false,
             is_alone: false,
             is_barred: false,

@@ -183,10 +183,6 @@ impl Engine for Redis {
         risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
-        write_test::run(EngineKind::Redis, node, slots).await
-    }
-
     async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {
         let get = |name| self.links.setting(node, name);
         let (min_replicas, node_timeout_ms, abstains, needs_all_slots) = tokio::try_join!(
@@ -288,6 +284,10 @@ impl Engine for Redis {
 
 #[async_trait]
 impl EngineCommands for Redis {
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        write_test::run(EngineKind::Redis, node, slots).await
+    }
+
     async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
         disk::try_out(&self.links, node).await
     }

@@ -131,7 +131,7 @@ pub async fn votes_needed(sentinel: &NodeAccess, name: &str) -> Result<u32, Node
 }
 
 /// Tells a Sentinel to begin a failover. The Sentinel chooses the replica.
-pub async fn fail_over_by_sentinel(sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
+pub(crate) async fn fail_over(sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
     let link = NodeConnections::single("portolan", sentinel).await?;
     link.run(sentinel, [command(&["SENTINEL", "FAILOVER", name])]).await
 }

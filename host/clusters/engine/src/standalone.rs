@@ -210,10 +210,6 @@ impl Engine for Standalone {
         risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
     }
 
-    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
-        self.server().test_write(node, slots).await
-    }
-
     async fn failover_settings(&self, node: &NodeAccess) -> Result<FailoverSettings, NodeError> {
         let mut settings = FailoverSettings::default();
         match self {
@@ -301,6 +297,10 @@ impl Engine for Standalone {
 
 #[async_trait]
 impl EngineCommands for Standalone {
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        self.server().test_write(node, slots).await
+    }
+
     async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
         disk::try_out(self.links(), node).await
     }

@@ -9,16 +9,12 @@ use crate::slots::SlotRange;
 /// The client name under which the connections that test writes appear in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-write-test";
 
-/// Sends a write that changes nothing: it targets a key of `slots` that does not exist, and does not create it. Skipped
-/// if the access to the node is read-only.
+/// Sends a write that changes nothing: it targets a key of `slots` that does not exist, and does not create it.
 pub(crate) async fn run(
     kind: EngineKind,
     node: &NodeAccess,
     slots: SlotRange,
 ) -> Result<(), NodeError> {
-    if node.is_read_only {
-        return Ok(());
-    }
     let key = key_among(slots.first()..=slots.last());
     let write = match kind {
         EngineKind::Kvrocks => command(&["DEL", &key]),

@@ -172,10 +172,10 @@ impl Nodes {
         Ok((self.engine(cluster), access))
     }
 
-    /// Returns what is needed to connect to a node: its address, its credentials and the cluster's probe timeout.
+    /// Returns what is needed to read a node: its address, its credentials and the cluster's probe timeout.
     pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
         Ok(NodeAccess {
-            is_read_only: cluster.is_watched,
+            is_read_only: true,
             process: None,
             addr: node.addr.clone(),
             username: node.username.clone(),
@@ -245,7 +245,13 @@ impl Nodes {
 
     /// Probes a node. An answer from another node is an error.
     pub(crate) async fn probe(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
-        self.identified(cluster, node, self.ask(cluster, node).await).await
+        let probe = self.identified(cluster, node, self.ask(cluster, node).await).await?;
+        match probe.needs_trial_write && !cluster.is_watched {
+            true => {
+                Box::pin(self.in_time(cluster, self.door(cluster).try_write(node, probe))).await
+            }
+            false => Ok(probe),
+        }
     }
 
     /// Probes whatever server answers at a node's address, without checking its identity.

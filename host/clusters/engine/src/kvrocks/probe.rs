@@ -28,6 +28,8 @@ pub(super) struct WriteProbe {
     sequence: u64,
     errors: u64,
     is_refused: bool,
+    /// Whether a read-only probe has left a trial write to the next one that may write.
+    is_trial_due: bool,
 }
 
 impl WriteProbe {
@@ -37,6 +39,7 @@ impl WriteProbe {
             sequence,
             errors: number(info, "num_background_errors").unwrap_or(0),
             is_refused: false,
+            is_trial_due: false,
         }
     }
 
@@ -79,10 +82,14 @@ impl Kvrocks {
         // Decide whether to send a trial write, which shows whether the master still accepts writes. Never send one to
         // a server that is in no cluster, because it may belong to somebody else.
         let is_doubtful = probe.cluster_state != ClusterState::Outside
-            && !node.is_read_only
-            && (writes.are_doubtful(before) || no_room(info).is_some());
+            && probe.role == Role::Master
+            && (before.is_trial_due || writes.are_doubtful(before) || no_room(info).is_some());
+        writes.is_trial_due = is_doubtful && node.is_read_only;
+        probe.needs_trial_write = writes.is_trial_due;
         let reason = match probe.role {
-            Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
+            Role::Master if is_doubtful && !node.is_read_only => {
+                self.try_write(node, &probe, info).await?
+            }
             // Portolan has read-only access to this master, so it cannot test it with a write. Report that the master
             // refuses writes only if its storage is full and its sequence number has stopped growing.
             Role::Master

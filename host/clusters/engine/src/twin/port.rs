@@ -111,11 +111,6 @@ impl Engine for Twin {
         }
     }
 
-    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
-        let taken = self.on(node, |node| check_writable(node, slots.first())).await?;
-        taken.map_err(|error| NodeError::Refused(Message::verbatim(error)))
-    }
-
     async fn compare(
         &self,
         master: &NodeAccess,
@@ -195,6 +190,11 @@ impl Engine for Twin {
 
 #[async_trait]
 impl EngineCommands for Twin {
+    async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
+        let taken = self.on(node, |node| check_writable(node, slots.first())).await?;
+        taken.map_err(|error| NodeError::Refused(Message::verbatim(error)))
+    }
+
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.hold_replica(node).await
     }

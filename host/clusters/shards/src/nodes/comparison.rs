@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{Difference, EngineKind, NodeError, NodeId, Probe, Profile, Role, Severity};
+use portolan_engine::{Difference, EngineKind, NodeError, NodeId, Probe, Role, Severity};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
@@ -75,22 +75,17 @@ impl Nodes {
         master: &Node,
         replica: &Node,
     ) -> Result<Vec<Difference>, NodeError> {
-        let (master, replica) =
-            tokio::try_join!(self.profile(cluster, master), self.profile(cluster, replica))?;
+        let (master, replica) = tokio::try_join!(
+            self.door(cluster).profile(master),
+            self.door(cluster).profile(replica)
+        )?;
         Ok(Vec::from_iter(unaccepted(&replica.differences_from(&master), cluster).cloned()))
-    }
-
-    /// Reads a node's settings, users, modules and commands. The probe timeout does not apply, because this takes many
-    /// round trips and a distant or busy node may need longer.
-    async fn profile(&self, cluster: &Cluster, node: &Node) -> Result<Profile, NodeError> {
-        let (engine, access) = self.reach(cluster, node)?;
-        engine.profile(&access).await
     }
 
     async fn compare_shard(&self, cluster: &Cluster, shard: &Shard) -> Option<Vec<Comparison>> {
         let master = shard.master()?;
         let seen = &self.probe(cluster, master).await.ok()?;
-        let profile = &self.profile(cluster, master).await.ok()?;
+        let profile = &self.door(cluster).profile(master).await.ok()?;
         let replicas = shard.nodes.iter().filter(|it| it.role == Role::Slave);
         let compared = replicas.map(|replica| async move {
             let link = self.link(cluster, shard, seen, replica).await?;
@@ -101,7 +96,12 @@ impl Nodes {
                     (Link::Live | Link::Slow(_), Some(seconds)) => silent_for(seconds),
                     (link, _) => link,
                 },
-                differences: self.profile(cluster, replica).await.ok()?.differences_from(profile),
+                differences: self
+                    .door(cluster)
+                    .profile(replica)
+                    .await
+                    .ok()?
+                    .differences_from(profile),
             })
         });
         Some(join_all(compared).await.into_iter().flatten().collect())

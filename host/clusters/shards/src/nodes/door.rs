@@ -12,14 +12,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use portolan_consensus::Consistency;
 use portolan_engine::{
     ClusterMode, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe,
-    Pushed, RoleSwitch, StandingConnection, Started, Stopped, TopKeys, Topology, Transfer,
+    Profile, Pushed, RoleSwitch, SlotRange, StandingConnection, Started, Stopped, TopKeys,
+    Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
 use super::Nodes;
+use crate::error::ShardsError;
+use crate::keys;
 use crate::model::{Cluster, Node, Rival};
+use crate::names::ClusterRef;
 
 /// On what authority Portolan sends a command to a database node.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,27 +57,43 @@ impl Nodes {
         Door { nodes: self, cluster }
     }
 
-    /// Clears the leftovers of a former cluster from a server that an operator has just added as a new node.
-    pub(crate) async fn reset_newcomer(
+    /// The door to a server that an operator has named as a new node, and that has answered with `probe`. Fails if its
+    /// address belongs to a cluster.
+    pub(crate) async fn newcomer(
         &self,
         (kind, mode): (EngineKind, ClusterMode),
         server: &NodeAccess,
         probe: &Probe,
-    ) -> Result<(), NodeError> {
-        self.engines.commands(kind, mode).reset(&pinned(server.clone(), probe)).await
+    ) -> Result<Newcomer<'_>, ShardsError> {
+        let (addr, key) = (&server.addr, keys::address(&server.addr));
+        if self.store.load::<ClusterRef>(&key, Consistency::Linearizable).await?.is_some() {
+            return Err(ShardsError::Exists(message!(
+                "cluster-node-belongs-another",
+                "node {addr} belongs to another cluster"
+            )));
+        }
+        Ok(Newcomer {
+            commands: self.engines.commands(kind, mode),
+            access: pinned(server.clone(), probe),
+        })
+    }
+}
+
+/// Sends commands to a server that is about to become a node.
+pub(crate) struct Newcomer<'a> {
+    commands: &'a dyn EngineCommands,
+    access: NodeAccess,
+}
+
+impl Newcomer<'_> {
+    /// Clears the leftovers of a former cluster.
+    pub(crate) async fn reset(self) -> Result<(), ShardsError> {
+        self.commands.reset(&self.access).await.map_err(ShardsError::node(&self.access.addr))
     }
 
-    /// Gives a new id to an empty server that an operator is adding to the cluster from which it was removed.
-    pub(crate) async fn renew_newcomer(
-        &self,
-        kind: EngineKind,
-        server: &NodeAccess,
-        probe: &Probe,
-    ) -> Result<(), NodeError> {
-        self.engines
-            .commands(kind, ClusterMode::Sharded)
-            .renew_id(&pinned(server.clone(), probe))
-            .await
+    /// Gives a new id to an empty server that returns to the cluster from which it was removed.
+    pub(crate) async fn renew_id(self) -> Result<(), ShardsError> {
+        self.commands.renew_id(&self.access).await.map_err(ShardsError::node(&self.access.addr))
     }
 }
 
@@ -229,12 +250,63 @@ impl Door<'_> {
         self.commands()?.detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
     }
 
+    /// Has a Sentinel replace `master`, which it knows by `name`.
+    pub(crate) async fn fail_over_by(
+        self,
+        master: &Node,
+        sentinel: &NodeAccess,
+        name: &str,
+    ) -> Result<(), NodeError> {
+        let commands = self.commands()?;
+        // A master that is gone may be replaced too. Another server at its address is not the operator's to fail over.
+        if let Err(error @ NodeError::Stranger(_)) = self.nodes.probe(self.cluster, master).await {
+            return Err(error);
+        }
+        commands.fail_over_by(sentinel, name).await
+    }
+
+    /// Clears the leftovers of another group from a node of a cluster that is being taken over or created. `probe` is
+    /// the answer of the server for which the operator vouches.
+    pub(crate) async fn reset_vouched(self, node: &Node, probe: &Probe) -> Result<(), NodeError> {
+        let (_, access) = self.nodes.reach(self.cluster, node)?;
+        self.commands()?.reset(&pinned(access, probe)).await
+    }
+
     pub(crate) async fn try_disk(self, node: &Node) -> Result<DiskRoom, NodeError> {
         self.commands()?.try_disk(&self.admit(node, Warrant::Ordered).await?).await
     }
 
     pub(crate) async fn reset(self, node: &Node) -> Result<(), NodeError> {
         self.commands()?.reset(&self.admit(node, Warrant::Undo).await?).await
+    }
+}
+
+/// The tests that write to a node without changing its data. They are left out in a cluster that is only watched.
+impl Door<'_> {
+    /// Completes the probe of an identified master with a trial write.
+    pub(super) async fn try_write(self, node: &Node, probe: Probe) -> Result<Probe, NodeError> {
+        let (_, access) = self.nodes.reach(self.cluster, node)?;
+        let tried = self.commands()?.probe(&pinned(access, &probe)).await?;
+        Ok(Probe { write_refusal: tried.write_refusal, needs_trial_write: false, ..probe })
+    }
+
+    pub(crate) async fn test_write(self, node: &Node, slots: SlotRange) -> Result<(), NodeError> {
+        match self.cluster.is_watched {
+            true => Ok(()),
+            false => {
+                self.commands()?.test_write(&self.admit(node, Warrant::Ordered).await?, slots).await
+            }
+        }
+    }
+
+    /// Reads a node's settings, users, modules and commands, and tests whether it is paused. The probe timeout does not
+    /// apply, because this takes many round trips.
+    pub(crate) async fn profile(self, node: &Node) -> Result<Profile, NodeError> {
+        let (engine, access) = self.nodes.reach(self.cluster, node)?;
+        match self.cluster.is_watched {
+            true => engine.profile(&access).await,
+            false => engine.profile(&self.admit(node, Warrant::Ordered).await?).await,
+        }
     }
 }
 
@@ -423,8 +495,9 @@ fn left_to(rival: Rival) -> NodeError {
     ))
 }
 
+/// Access to the process that has answered `probe` and to no other, with the right to write.
 fn pinned(access: NodeAccess, probe: &Probe) -> NodeAccess {
-    NodeAccess { process: probe.process.clone(), ..access }
+    NodeAccess { process: probe.process.clone(), is_read_only: false, ..access }
 }
 
 /// Why a node cannot load the full copy that it needs in order to follow `master`, as the end of a sentence about the

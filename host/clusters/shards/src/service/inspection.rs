@@ -192,8 +192,7 @@ impl Inspector {
         }
         let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
-            let reset = self.nodes.reset_newcomer((kind, expected.mode), &access, &probe).await;
-            reset.map_err(ShardsError::node(addr))?;
+            self.nodes.newcomer((kind, expected.mode), &access, &probe).await?.reset().await?;
         } else if in_cluster {
             return Err(ShardsError::Conflict(message!(
                 "cluster-node-already",
@@ -205,10 +204,7 @@ impl Inspector {
             return Err(holds_keys());
         }
         if kind.uses_gossip() && id.as_ref().is_some_and(|id| expected.removed.contains(id)) {
-            self.nodes
-                .renew_newcomer(kind, &access, &probe)
-                .await
-                .map_err(ShardsError::node(addr))?;
+            self.nodes.newcomer((kind, expected.mode), &access, &probe).await?.renew_id().await?;
             let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
             return Ok((kind, ExistingNode { id: probe.id.clone(), probe }));
         }

@@ -269,12 +269,11 @@ impl Inspector {
             let access = self.nodes.access(cluster, node)?;
             let probe = engine.probe(&access).await.map_err(ShardsError::node(&node.addr))?;
             let is_stale = self.has_stale_tag(&node.addr, &probe).await?;
-            Ok::<_, ShardsError>(is_stale.then_some((access, probe)))
+            Ok::<_, ShardsError>(is_stale.then_some((node, probe)))
         });
-        for (access, probe) in try_join_all(tagged).await?.into_iter().flatten() {
-            let reset =
-                self.nodes.reset_newcomer((cluster.engine, cluster.mode), &access, &probe).await;
-            reset.map_err(ShardsError::node(&access.addr))?;
+        for (node, probe) in try_join_all(tagged).await?.into_iter().flatten() {
+            let reset = self.nodes.door(cluster).reset_vouched(node, &probe).await;
+            reset.map_err(ShardsError::node(&node.addr))?;
         }
         Ok(())
     }

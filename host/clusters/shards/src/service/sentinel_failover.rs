@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use portolan_engine::{NodeError, NodeId, Probe, Role, fail_over_by_sentinel};
+use portolan_engine::{NodeError, NodeId, Probe, Role};
 use portolan_types::message;
 use tokio::time::{Instant, sleep};
 
@@ -144,7 +144,10 @@ async fn promoted<'a>(
     }
     let sentinel = &survey.answering[0];
     let failed = ShardsError::node(&sentinel.addr);
-    if let Err(error) = fail_over_by_sentinel(sentinel, &survey.name).await {
+    let Failover { failovers: service, cluster, master, .. } = failovers[0];
+    if let Err(error) =
+        service.nodes.door(cluster).fail_over_by(master, sentinel, &survey.name).await
+    {
         return Err(failed(error));
     }
     let deadline = Instant::now() + PROMOTION;

@@ -214,8 +214,7 @@ impl<'a> ClusterAtSites<'a> {
             if let Some(refusal) = probe.write_refusal {
                 return Err(NodeError::Refused(refusal.reason));
             }
-            let (engine, access) = nodes.reach(cluster, master)?;
-            engine.test_write(&access, *slots).await
+            nodes.door(cluster).test_write(master, *slots).await
         };
         tested.await.map_err(ShardsError::node(&master.addr))
     }
