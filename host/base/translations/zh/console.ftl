@@ -653,6 +653,7 @@ ui-make-node-the-master = 将 { $node } 设为主节点？
 ui-managed = 已托管
 ui-managed-already = 此前已托管
 ui-manual = 手动
+ui-mark-data = 用函数库标记数据
 ui-master = 主节点
 ui-master-name-in-sentinel = Sentinel 中的主节点名称
 ui-masters = 主节点

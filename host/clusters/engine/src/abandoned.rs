@@ -13,6 +13,7 @@ use crate::names::NodeAddr;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::redis::Redis;
 use crate::standalone::Standalone;
+use crate::topology::Role;
 
 const CLIENT_NAME: &str = "portolan-release";
 
@@ -73,15 +74,22 @@ async fn release_kvrocks(
 
 /// Resets a node that is not in cluster mode, if Portolan has tagged or restricted it. The reset removes the tag that
 /// marks the node as managed, and the fence that blocks its writes. It also rewrites the node's configuration file,
-/// because a Sentinel may have saved one of Portolan's restrictions there.
+/// because a Sentinel may have saved one of Portolan's restrictions there. A master also loses the mark in its data.
 async fn remove_mark(
     engine: &Standalone,
     node: &NodeAccess,
     was_restrained: bool,
 ) -> Result<(), NodeError> {
     let probe = engine.probe(node).await?;
-    match was_restrained || probe.is_fenced || probe.cluster_state != ClusterState::Outside {
-        true => engine.reset(node).await,
-        false => Ok(()),
+    if probe.is_quarantined {
+        engine.quarantine(node, false).await?;
+    }
+    let is_fenced = probe.is_fenced && !probe.is_quarantined;
+    if was_restrained || is_fenced || probe.cluster_state != ClusterState::Outside {
+        engine.reset(node).await?;
+    }
+    match probe.role {
+        Role::Master => engine.mark_data(node, None).await,
+        Role::Slave => Ok(()),
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::contents::TopKeys;
+use crate::data_mark::DataMark;
 use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
@@ -35,6 +36,22 @@ pub trait EngineCommands: Engine {
 
     /// Stops a master from accepting writes. The block ends when the master gets the next version of the topology.
     async fn fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Makes a master outside cluster mode refuse writes and new replicas, or ends that. The server keeps its data, and
+    /// none of its settings is changed.
+    async fn quarantine(&self, _: &NodeAccess, _is_imposed: bool) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Writes the mark into a master's data, or removes it. A library of the user that has the mark's name stays.
+    async fn mark_data(&self, _: &NodeAccess, _: Option<DataMark>) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Has a node of a replica set rewrite its configuration file. Fails if it has one and cannot write it.
+    async fn save_settings(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
     }
 

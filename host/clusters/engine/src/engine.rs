@@ -10,6 +10,7 @@ use crate::contents::{Contents, Depth, Method, Ttl};
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
+use crate::key_comparison::KeyComparison;
 use crate::link;
 use crate::migration::{Arrival, Transfer};
 use crate::names::{NodeAddr, NodeId};
@@ -17,9 +18,8 @@ use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::Profile;
-
-use crate::sample::{KeyComparison, KeySample, SampleMatch};
 use crate::slots::SlotRange;
+use crate::storage::Durability;
 use crate::topology::Topology;
 
 /// The read-only operations on one kind of database server. [`EngineCommands`](crate::EngineCommands) has the
@@ -42,26 +42,9 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Whether the data of the node `candidate` comes from the same replication history as the data of the node
-    /// `witness`; `None` if that cannot be determined.
-    async fn shares_data(
-        &self,
-        candidate: &NodeAccess,
-        witness: &NodeAccess,
-    ) -> Result<Option<bool>, NodeError> {
-        self.logs_agree(candidate, witness).await
-    }
-
-    /// Samples some keys by which a node's data can be recognised later. `None` for servers that can prove the origin
-    /// of their data in a better way.
-    async fn sample_keys(&self, _: &NodeAccess) -> Result<Option<KeySample>, NodeError> {
-        Ok(None)
-    }
-
-    /// Looks up keys that were sampled from another server at this node, and counts how many are equal, different or
-    /// absent.
-    async fn find_sample(&self, _: &NodeAccess, _: &KeySample) -> Result<SampleMatch, NodeError> {
-        Ok(SampleMatch::default())
+    /// Reads what a node keeps through a restart, and the mark in its data.
+    async fn durability(&self, _: &NodeAccess) -> Result<Durability, NodeError> {
+        Ok(Durability::default())
     }
 
     /// Whether two nodes have the same replication history, judged by comparing the ends of their write-ahead logs.

@@ -4,18 +4,33 @@ use std::collections::BTreeMap;
 
 use redis::{Value, from_redis_value_ref};
 
+use crate::data_mark::DataMark;
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 
-/// Lists a node's function libraries with their code. Implements [`Engine::functions`](crate::Engine::functions).
+/// Lists a node's function libraries with their code, apart from Portolan's mark. Implements
+/// [`Engine::functions`](crate::Engine::functions).
 pub(crate) async fn list(
     links: &NodeConnections,
     node: &NodeAccess,
 ) -> Result<BTreeMap<String, String>, NodeError> {
-    match links.ask(node, &command(&["FUNCTION", "LIST", "WITHCODE"])).await {
-        Ok(Value::Array(libraries)) => Ok(libraries.iter().filter_map(name_and_code).collect()),
+    let mut libraries = named(links, node, None).await?.unwrap_or_default();
+    libraries.retain(|_, code| DataMark::parse(code).is_none());
+    Ok(libraries)
+}
+
+/// The code of the libraries whose names match a pattern, or of all. `None` if the node does not list its libraries.
+pub(crate) async fn named(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    pattern: Option<&str>,
+) -> Result<Option<BTreeMap<String, String>>, NodeError> {
+    let mut list = command(&["FUNCTION", "LIST"]);
+    list.arg(pattern.map(|it| ["LIBRARYNAME", it].to_vec())).arg("WITHCODE");
+    match links.ask(node, &list).await {
+        Ok(Value::Array(all)) => Ok(Some(all.iter().filter_map(name_and_code).collect())),
         Err(error) if error.is_stuck() || !matches!(error, NodeError::Refused(_)) => Err(error),
-        _ => Ok(BTreeMap::new()),
+        _ => Ok(None),
     }
 }
 

@@ -10,7 +10,8 @@
 //! * `strays`: finds the writes that only a future replica has.
 //! * `risks`: finds the settings that risk data loss. `write_test` tries a write, `rehearsal` a failover.
 //! * `profile`: compares a replica's configuration with its master's.
-//! * `release`: which releases can load each other's data. `sample`: whether two servers have the same data.
+//! * `release`: which releases can load each other's data. `key_comparison`: which keys a restarted master lacks.
+//! * `storage`: what a server says about its files. `data_mark`: the mark that travels with a replica set's data.
 //! * `settings`: the settings that Portolan replaces. `functions`: the function libraries that a node has loaded.
 //! * `standing`: the connection on which a master is fenced while it does not answer.
 //! * `engine`, `commands`: the engine traits; `engines` picks the engine for a kind of server.
@@ -31,6 +32,7 @@ mod clients;
 mod clusterx;
 mod commands;
 mod contents;
+mod data_mark;
 mod disk;
 mod engine;
 mod engines;
@@ -39,6 +41,7 @@ mod figures;
 mod forks;
 mod functions;
 mod info;
+mod key_comparison;
 mod keyslot;
 mod kind;
 mod kvrocks;
@@ -53,12 +56,12 @@ mod redis;
 mod rehearsal;
 mod release;
 mod risks;
-mod sample;
 mod sentinel;
 mod settings;
 mod slots;
 mod standalone;
 mod standing;
+mod storage;
 mod strays;
 mod tls;
 mod topology;
@@ -76,19 +79,21 @@ pub use self::capacity::{Capacity, Eviction, Limit, LimitKind};
 pub use self::clients::STRANDED_AFTER;
 pub use self::commands::EngineCommands;
 pub use self::contents::{Contents, Depth, Method, SlotContents, TopKeys, Ttl};
+pub use self::data_mark::{DataMark, MARK_LIBRARY};
 pub use self::disk::DiskRoom;
 pub use self::engine::Engine;
 pub use self::engines::Engines;
 pub use self::failover::{FailoverSettings, RoleSwitch};
 pub use self::figures::NodeFigures;
 pub use self::forks::{Forks, LogComparison};
+pub use self::key_comparison::{KeyComparison, KeyCounts};
 pub use self::keyslot::{hash_slot, slot_of};
 pub use self::kind::{ClusterMode, DataUnit, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{
     Arrival, CONFLICT_PREFIX, Migration, MigrationState, Started, Stopped, Transfer,
 };
-pub use self::names::{InvalidName, NodeAddr, NodeId};
+pub use self::names::{InvalidName, NodeAddr, NodeId, SetTag};
 pub use self::node::{
     ClusterState, Inspection, Lineage, NoAnswer, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
@@ -97,13 +102,14 @@ pub use self::profile::{Difference, Profile, Severity};
 pub use self::pruning::prune_if_full;
 pub use self::redis::Redis;
 pub use self::release::Release;
-pub use self::sample::{KeyComparison, KeySample, SampleMatch};
+pub use self::risks::unwritable_file;
 pub use self::sentinel::{
     Hello, WatchedMaster, listen_to_sentinels, votes_needed, watched_by_sentinel,
 };
 pub use self::settings::{MIGRATE_TYPE, replaced_settings};
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};
-pub use self::standalone::{check_identity, tagged_anew};
+pub use self::standalone::{check_identity, tag_line, tagged_anew};
 pub use self::standing::StandingConnection;
+pub use self::storage::{Durability, Storage};
 pub use self::tls::{InvalidTls, NodeTls, TlsSettings};
 pub use self::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode};

@@ -100,8 +100,38 @@ impl NodeId {
     pub fn random() -> Self {
         const CHARACTERS: &[u8] = b"0123456789abcdef";
         let id = (0..ID_LENGTH)
-            .map(|_| char::from(CHARACTERS[usize::from(rand::random::<u8>()) % CHARACTERS.len()]));
+            .map(|_| char::from(CHARACTERS[random_bits() as usize % CHARACTERS.len()]));
         Self(id.collect::<String>().into())
+    }
+}
+
+/// The source of ids and tags. A simulation draws them from its seed, so that it replays exactly.
+pub(crate) fn random_bits() -> u32 {
+    #[cfg(any(test, feature = "testing"))]
+    if let Some(world) = crate::simulated::World::installed() {
+        return world.random_bits();
+    }
+    rand::random()
+}
+
+/// The random number by which the servers and the data of one replica set are told from those of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetTag(pub(crate) u32);
+
+impl SetTag {
+    /// The tag for a new replica set, taken from the random id of one of its nodes.
+    pub fn of(node: &NodeId) -> Self {
+        node.as_str().get(..8).and_then(Self::parse).unwrap_or(Self(0))
+    }
+
+    pub(crate) fn parse(digits: &str) -> Option<Self> {
+        u32::from_str_radix(digits, 16).ok().map(Self)
+    }
+}
+
+impl fmt::Display for SetTag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08x}", self.0)
     }
 }
 

@@ -6,9 +6,10 @@ use portolan_types::{Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::names::{NodeAddr, NodeId};
+use crate::names::{NodeAddr, NodeId, SetTag};
 use crate::release::Release;
 use crate::slots::SlotSet;
+use crate::storage::Storage;
 use crate::tls::NodeTls;
 use crate::topology::Role;
 
@@ -205,6 +206,8 @@ pub struct Probe {
     pub release: Option<Release>,
     /// The replication history that the node's data belongs to, if this kind of server reports it.
     pub lineage: Option<Lineage>,
+    /// What the server says about its files.
+    pub storage: Option<Storage>,
     /// Why the node refuses writes; for a replica, why it might refuse them as a master.
     pub write_refusal: Option<WriteRefusal>,
     /// Whether only a trial write can tell if the master refuses writes, and this probe was read-only.
@@ -233,6 +236,11 @@ pub struct Probe {
     pub replicas: Vec<NodeAddr>,
     /// Outside cluster mode: whether Portolan keeps the node from taking writes.
     pub is_fenced: bool,
+    /// Outside cluster mode: whether Portolan has made the server read-only until an operator decides about its data.
+    /// Such a server counts as a fenced master.
+    pub is_quarantined: bool,
+    /// Outside cluster mode: the replica set that the operator has named in the server's configuration.
+    pub set_tag: Option<SetTag>,
     /// Outside cluster mode: how many Sentinels watch the node.
     pub sentinels: u32,
 }
@@ -241,6 +249,11 @@ impl Probe {
     /// Whether the node is a master whose writes have not been blocked (fenced).
     pub fn is_unfenced_master(&self) -> bool {
         self.role == Role::Master && !self.is_fenced
+    }
+
+    /// Whether the node has no keys. Kvrocks does not count them, but may log one entry of its own when it starts.
+    pub fn is_empty(&self) -> bool {
+        self.lineage.as_ref().map_or(self.sequence <= 1, |it| it.keys == 0)
     }
 
     /// Creates the probe of a healthy node that has no id, with defaults for all other fields.
@@ -256,6 +269,7 @@ impl Probe {
             process: None,
             release: None,
             lineage: None,
+            storage: None,
             write_refusal: None,
             needs_trial_write: false,
             is_cluster_down: false,
@@ -269,6 +283,8 @@ impl Probe {
             follows: None,
             replicas: vec![],
             is_fenced: false,
+            is_quarantined: false,
+            set_tag: None,
             sentinels: 0,
         }
     }
@@ -341,7 +357,7 @@ impl Lineage {
     /// An append-only file begins with a snapshot, called its base. A base of up to this many bytes is assumed to hold
     /// no keys, and is subtracted from the reported file size. A server may count the base only after a restart.
     /// Subtracting it keeps the sizes before and after comparable.
-    pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
+    pub const EMPTY_BASE_BYTES: u64 = 128;
 
     /// Compares the size of the append-only file after a restart with its size in `earlier`, from before the restart.
     /// Returns the growth in bytes, which is negative if the file has shrunk.

@@ -9,6 +9,7 @@ mod atomic;
 mod batches;
 mod contents;
 mod fence;
+mod flushes;
 mod hold;
 mod inheritance;
 mod key_by_key;
@@ -33,6 +34,7 @@ use redis::FromRedisValue;
 
 use self::batches::Batches;
 pub(crate) use self::fence::ReplicaQuorum;
+use self::flushes::FlushCounts;
 pub(crate) use self::hold::own_password;
 use self::turns::Turns;
 use self::view::GossipView;
@@ -47,6 +49,7 @@ use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
 use crate::info::databases;
 use crate::info::{field, without_cluster_mode};
+use crate::key_comparison::{self, KeyComparison};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
@@ -56,9 +59,9 @@ use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::{Asked, KnownCommands, Profile};
-use crate::sample::{self, KeyComparison};
 use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
+use crate::storage::{self, Durability};
 use crate::topology::{Pushed, Topology};
 use crate::{functions, info, settings};
 use crate::{rehearsal, risks, write_test};
@@ -79,6 +82,7 @@ pub struct Redis {
     turns: Turns,
     batches: Batches,
     last_writes: LastWrites,
+    flush_counts: FlushCounts,
     commands: KnownCommands,
 }
 
@@ -91,6 +95,7 @@ impl Redis {
             turns: Turns::default(),
             batches: Batches::default(),
             last_writes: LastWrites::default(),
+            flush_counts: FlushCounts::default(),
             commands: KnownCommands::default(),
         }
     }
@@ -175,6 +180,10 @@ impl Engine for Redis {
         self.batches.is_under_way_at(addr)
     }
 
+    async fn durability(&self, node: &NodeAccess) -> Result<Durability, NodeError> {
+        storage::durability(&self.links, node).await
+    }
+
     async fn functions(&self, node: &NodeAccess) -> Result<BTreeMap<String, String>, NodeError> {
         functions::list(&self.links, node).await
     }
@@ -212,7 +221,7 @@ impl Engine for Redis {
     ) -> KeyComparison {
         // Ignore the result: a replica that refuses `READONLY` also refuses the reads, which ends the comparison.
         let _ = tokio::time::timeout_at(deadline, self.execute(replica, &["READONLY"])).await;
-        sample::compare_keys(&self.links, master, replica, deadline).await
+        key_comparison::compare_keys(&self.links, master, replica, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {

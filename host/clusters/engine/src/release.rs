@@ -39,6 +39,16 @@ impl Release {
         }
     }
 
+    /// Whether the release is older than Redis 7.0, which brought functions and several commands for clusters.
+    pub fn is_before_7(self) -> bool {
+        self.major < 7
+    }
+
+    /// Whether the server's I/O threads run independently of its main thread, as they do from Redis 8 and Valkey 8.
+    pub(crate) fn has_independent_threads(self) -> bool {
+        self.major >= 8
+    }
+
     /// Whether this release can load a full copy from `sender`, or keys that `sender` migrates.
     pub fn can_load(self, sender: Self) -> bool {
         let is_akin = self.is_valkey == sender.is_valkey || sender.format() <= LAST_COMMON_FORMAT;

@@ -12,8 +12,10 @@ use crate::info::field;
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::NodeConnections;
 use crate::node::{NodeAccess, NodeError};
+use crate::release::Release;
 
 const SAVE: &str = "save";
+const IO_THREADS: &str = "io-threads";
 const READ_ONLY: &str = "slave-read-only";
 const RSID_PSYNC: &str = "use-rsid-psync";
 const DISABLE_WAL: &str = "rocksdb.write_options.disable_wal";
@@ -31,16 +33,19 @@ pub(crate) async fn find(
         EngineKind::Kvrocks => {
             (vec![], vec![RSID_PSYNC, DISABLE_WAL, TLS_REPLICATION, TLS_PROTOCOLS])
         }
-        EngineKind::Redis => (vec!["persistence"], vec![SAVE]),
+        EngineKind::Redis => (vec!["persistence"], vec![SAVE, IO_THREADS]),
     };
-    if !mode.is_sharded() {
+    if kind == EngineKind::Redis || !mode.is_sharded() {
         sections.push("server");
+    }
+    if !mode.is_sharded() {
+        sections.push("commandstats");
         names.push(READ_ONLY);
     }
     let settings = NodeSettings::read(links, node, &sections, &names).await?;
     let mut risks = match kind {
         EngineKind::Kvrocks => settings.kvrocks_risks(),
-        EngineKind::Redis => Vec::from_iter(settings.redis_risk()),
+        EngineKind::Redis => settings.redis_risks(mode),
     };
     if !mode.is_sharded() {
         risks.extend(settings.replica_set_risks());
@@ -85,15 +90,47 @@ impl NodeSettings {
         self.config.get(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
     }
 
-    fn redis_risk(&self) -> Option<Message> {
+    fn redis_risks(&self, mode: ClusterMode) -> Vec<Message> {
         let returns = match self.is(SAVE, "") {
             true => Message::word("empty"),
             false => message!("node-with-its-last-snapshot", "with its last snapshot"),
         };
-        (field(&self.info, "aof_enabled")? != "1").then(|| {
-            message!("node-appendonly-off-master-crashes-returns", "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
-                 unless Portolan is quicker: switch it on")
-        })
+        let release = Release::of(&self.info);
+        applicable(&[
+            (
+                field(&self.info, "aof_enabled").is_some_and(|it| it != "1"),
+                message!(
+                    "node-appendonly-off-master-crashes-returns",
+                    "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
+                 unless Portolan is quicker: switch it on"
+                ),
+            ),
+            (
+                release.is_some_and(Release::has_independent_threads)
+                    && self.config.get(IO_THREADS).is_some_and(|it| it != "1"),
+                message!(
+                    "node-io-threads-pass-the-fence",
+                    "`io-threads` is above 1, so a master that is replaced during a stall may acknowledge waiting writes \
+                     before it reads its fence, and they are lost: set `io-threads 1` if that matters more than speed"
+                ),
+            ),
+            (
+                mode.is_sharded() && release.is_some_and(Release::is_before_7),
+                message!(
+                    "node-cluster-before-redis-7",
+                    "Redis is older than 7.0, so Portolan cannot stop the writes of a replaced master or give slots to a \
+                     new node: upgrade it"
+                ),
+            ),
+        ])
+    }
+
+    /// Whether the node was told to rewrite its configuration file, and has failed each time. Redis 6.2 and Kvrocks do
+    /// not count that.
+    fn fails_to_rewrite(&self) -> bool {
+        let counts = field(&self.info, "cmdstat_config|rewrite").unwrap_or_default();
+        let count = |name| counts.split(',').find_map(|it| it.strip_prefix(name));
+        count("calls=").is_some_and(|calls| calls != "0" && count("failed_calls=") == Some(calls))
     }
 
     fn kvrocks_risks(&self) -> Vec<Message> {
@@ -135,6 +172,10 @@ impl NodeSettings {
                 ),
             ),
             (
+                field(&self.info, "config_file") != Some("") && self.fails_to_rewrite(),
+                unwritable_file(),
+            ),
+            (
                 self.is(READ_ONLY, "no"),
                 message!(
                     "node-slave-read-only-off-former",
@@ -143,6 +184,15 @@ impl NodeSettings {
             ),
         ])
     }
+}
+
+/// The warning for a node of a replica set that cannot write its configuration file.
+pub fn unwritable_file() -> Message {
+    message!(
+        "node-configuration-file-unwritable",
+        "the configuration file cannot be rewritten, so a server that restarts forgets its role, and may take writes \
+         until Portolan has noticed: make the file and its directory writable"
+    )
 }
 
 fn applicable(risks: &[(bool, Message)]) -> Vec<Message> {

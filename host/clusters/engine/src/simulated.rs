@@ -28,7 +28,7 @@ mod socket;
 mod state;
 mod world;
 
-pub use self::disk::Damage;
+pub use self::disk::{Backup, Damage};
 pub use self::resp::Reply;
 pub use self::sentinel::SentinelSetup;
 pub use self::setup::{ConfigFile, Persistence, Release, Setup};

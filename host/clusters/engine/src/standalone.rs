@@ -16,17 +16,19 @@ use async_trait::async_trait;
 use portolan_types::{Message, message};
 
 pub(crate) use self::mark::KVROCKS_MARK;
-pub use self::mark::{check_identity, tagged_anew};
+pub use self::mark::{check_identity, tag_line, tagged_anew};
 pub(crate) use self::probe::FENCED;
 use self::session::NodeOperation;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::commands::EngineCommands;
+use crate::data_mark::DataMark;
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::info::{keyspace, number};
+use crate::key_comparison::KeyComparison;
 use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
 use crate::link::{NodeConnections, command};
@@ -35,11 +37,11 @@ use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
 use crate::redis::Redis;
-use crate::sample::{KeyComparison, KeySample, SampleMatch};
 use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
+use crate::storage::Durability;
 use crate::topology::{Pushed, Role, Topology};
-use crate::{info, rehearsal, risks, sample, settings};
+use crate::{data_mark, info, key_comparison, rehearsal, risks, settings, storage};
 
 /// The engine for replica sets. It wraps the cluster engine for the same kind of server.
 pub(crate) enum Standalone {
@@ -163,30 +165,8 @@ impl Engine for Standalone {
         Ok(info::process(&reading.info).filter(|_| is_tagged))
     }
 
-    async fn shares_data(
-        &self,
-        candidate: &NodeAccess,
-        witness: &NodeAccess,
-    ) -> Result<Option<bool>, NodeError> {
-        match self {
-            Self::Kvrocks(_) => self.logs_agree(candidate, witness).await,
-            Self::Redis(_) => sample::is_found_at(self.links(), candidate, witness).await,
-        }
-    }
-
-    async fn sample_keys(&self, node: &NodeAccess) -> Result<Option<KeySample>, NodeError> {
-        match self {
-            Self::Kvrocks(_) => Ok(None),
-            Self::Redis(_) => KeySample::take(self.links(), node).await,
-        }
-    }
-
-    async fn find_sample(
-        &self,
-        node: &NodeAccess,
-        sample: &KeySample,
-    ) -> Result<SampleMatch, NodeError> {
-        sample.find_at(self.links(), node).await
+    async fn durability(&self, node: &NodeAccess) -> Result<Durability, NodeError> {
+        storage::durability(self.links(), node).await
     }
 
     async fn digest_at(
@@ -241,7 +221,7 @@ impl Engine for Standalone {
         replica: &NodeAccess,
         deadline: tokio::time::Instant,
     ) -> KeyComparison {
-        sample::compare_keys(self.links(), master, replica, deadline).await
+        key_comparison::compare_keys(self.links(), master, replica, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
@@ -319,6 +299,18 @@ impl EngineCommands for Standalone {
 
     async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.change(node, NodeOperation::Fence).await.map(drop)
+    }
+
+    async fn quarantine(&self, node: &NodeAccess, is_imposed: bool) -> Result<(), NodeError> {
+        self.change(node, NodeOperation::Quarantine(is_imposed)).await.map(drop)
+    }
+
+    async fn mark_data(&self, node: &NodeAccess, mark: Option<DataMark>) -> Result<(), NodeError> {
+        data_mark::write(node, mark).await
+    }
+
+    async fn save_settings(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.change(node, NodeOperation::Save).await.map(drop)
     }
 
     async fn fence_restarted(

@@ -2,7 +2,7 @@
 //!
 //! * `round` probes the nodes of a cluster. It collects evidence with `observe`, gets a plan from `decide`, stores the
 //!   plan and runs its commands with `repairs`. `health` keeps the probe history between rounds, and `readings` stores
-//!   sequence numbers for the next leader.
+//!   sequence numbers for the next leader. `files` follows what the nodes have on their disks, and `marker` marks the data.
 //! * `confirmations` and `votes` check a silent node in parallel with its probe, to shorten the outage. `pings` asks
 //!   the node's peers.
 //! * `forecast` uses `decide` to predict what the rounds would do if a site were lost.
@@ -18,10 +18,12 @@
 mod confirmations;
 mod decide;
 mod exit_watchers;
+mod files;
 mod forecast;
 mod health;
 mod holds;
 mod last_member;
+mod marker;
 mod migrate;
 mod observe;
 mod pings;
@@ -32,7 +34,6 @@ mod rehearsals;
 mod removed;
 mod repairs;
 mod round;
-mod sampler;
 mod sentinel_watch;
 mod tracking;
 mod votes;

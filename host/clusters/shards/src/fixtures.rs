@@ -81,16 +81,30 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
 fn the_documents_of_level_5_are_read_whole_and_their_fields_are_written_only_if_used() {
     let fixture = include_str!("../tests/level-5.json");
     is_read_whole_from::<Cluster>(fixture, "cluster/ns/c");
+    is_read_whole_from::<Cluster>(fixture, "cluster/ns/set");
+    is_read_whole_from::<Readings>(fixture, "reached/ns/set");
     is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
     is_read_whole_from::<Plans>(fixture, "plans/ns/c");
     is_read_whole_from::<SavedSnapshot>(fixture, "snapshot/ns/c/2");
     let mut queue = Migrations::default();
     queue.add("5".parse().unwrap(), 1, false);
     let balanced = Cluster { automatic: Some(Automatic::new("drain".into())), ..cluster(2, 2) };
-    let written = String::from_utf8([encode(&balanced), encode(&queue)].concat()).unwrap();
-    for field in
-        ["accept", "max_bytes_per_s", "dropped", "\"plan\"", "\"size\"", "bytes_moved", "steps"]
-    {
+    let written = String::from_utf8(
+        [encode(&balanced), encode(&queue), encode(&Readings::default())].concat(),
+    )
+    .unwrap();
+    for field in [
+        "accept",
+        "max_bytes_per_s",
+        "dropped",
+        "\"plan\"",
+        "\"size\"",
+        "bytes_moved",
+        "steps",
+        "\"tag\"",
+        "mark_data",
+        "files",
+    ] {
         assert!(fixture.contains(field) && !written.contains(field), "{field}");
     }
 }

@@ -35,6 +35,7 @@ mod control;
 mod error;
 mod evacuation;
 mod events;
+mod files;
 #[cfg(test)]
 mod fixtures;
 mod group;

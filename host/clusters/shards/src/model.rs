@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{
-    ClusterMode, DataUnit, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet,
+    ClusterMode, DataUnit, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SetTag, SlotRange,
+    SlotSet,
 };
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -121,12 +122,16 @@ pub struct Loss {
     pub kept_by: Option<NodeAddr>,
     /// Whether an operator has accepted the data loss. The leader then removes this `Loss` from the shard.
     pub is_accepted: bool,
+    /// Whether the master was restored from a backup. It is then not replaced until an operator chooses between its data
+    /// and that of `kept_by`. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restore: bool,
 }
 
 impl Loss {
     /// Creates the record of a master's data loss, for the case that no replica still has the data.
     pub fn new(count: u64, unit: DataUnit, reason: Message) -> Self {
-        Self { count, unit, reason, kept_by: None, is_accepted: false }
+        Self { count, unit, reason, kept_by: None, is_accepted: false, is_restore: false }
     }
 
     /// Whether an operator has accepted this data loss although a replica still has the lost writes. That replica may
@@ -242,6 +247,9 @@ pub struct Cluster {
     /// watching it. This field is stored only once the Raft group has reached feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
+    /// The number by which a replica set's servers and data are told from those of another. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tag: Option<SetTag>,
 }
 
 impl Document for Cluster {}

@@ -1,6 +1,7 @@
 //! The nodes of clusters: probes them, and gives them their topology.
 //!
-//! * `identity` and `provenance` say whether the server at a node's address is that node.
+//! * `identity` and `provenance` say whether the server at a node's address is that node. `quarantine` stops the writes
+//!   of one that may be.
 //! * `door` sends every command that changes a server. `push`, `leaving`, `originals` and `early_fences` go through it.
 //! * `sentinels` finds out whether Sentinels are in charge of a replica set's failovers.
 //! * `rehearsal` and `comparison` check beforehand that a failover would work, and `suitability` does so for a
@@ -20,6 +21,7 @@ mod measuring;
 mod originals;
 mod provenance;
 mod push;
+mod quarantine;
 mod rehearsal;
 mod reserved;
 mod sentinels;
@@ -48,7 +50,7 @@ use self::known_processes::KnownProcesses;
 use self::load::LastLoads;
 pub(crate) use self::load::Purpose;
 pub(crate) use self::measuring::{Bookings, Measurement};
-pub(crate) use self::provenance::{log_mark, unproven};
+pub(crate) use self::provenance::{Doubt, log_mark};
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
 pub(crate) use self::rehearsal::Blocker;
@@ -60,6 +62,7 @@ use self::stranded::DueChecks;
 pub(crate) use self::transfers::UnsettledSlots;
 use crate::control::is_barred;
 use crate::error::ShardsError;
+use crate::files::LatestFiles;
 use crate::lags::Lags;
 use crate::model::{Cluster, Node};
 use crate::options::ShardsOptions;
@@ -90,6 +93,7 @@ pub(crate) struct Nodes {
     pub(crate) last_answers: LastAnswers,
     pub(crate) sightings: Sightings,
     pub(crate) lags: Lags,
+    pub(crate) files: LatestFiles,
     pub(crate) last_loads: LastLoads,
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
@@ -116,6 +120,7 @@ impl Nodes {
             last_answers: LastAnswers::default(),
             sightings: Sightings::default(),
             lags: Lags::default(),
+            files: LatestFiles::default(),
             last_loads: LastLoads::default(),
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
@@ -302,6 +307,16 @@ impl Nodes {
     /// One warning for each setting of these nodes that risks data loss, and for each shard whose nodes are all in one
     /// place.
     pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<Message> {
+        self.warnings_with(cluster, nodes, vec![]).await
+    }
+
+    /// Like [`Self::warnings`], with further risks that the caller has found.
+    pub(crate) async fn warnings_with(
+        &self,
+        cluster: &Cluster,
+        nodes: Vec<&Node>,
+        found: Vec<(&Node, Message)>,
+    ) -> Vec<Message> {
         let asked = nodes.iter().map(|node| async move {
             let (engine, access) = self.reach(cluster, node)?;
             self.in_time(cluster, engine.risks(&access)).await
@@ -310,6 +325,12 @@ impl Nodes {
         for (node, risks) in nodes.iter().zip(join_all(asked).await) {
             for risk in risks.unwrap_or_default() {
                 concerned.entry(risk).or_default().push(node.addr.as_str());
+            }
+        }
+        for (node, risk) in found {
+            let addrs = concerned.entry(risk).or_default();
+            if !addrs.contains(&node.addr.as_str()) {
+                addrs.push(node.addr.as_str());
             }
         }
         let warning = |(risk, addrs): (Message, Vec<&str>)| {

@@ -161,6 +161,10 @@ pub struct ClusterSettings {
     /// master that is cut off stops taking writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_replicas_to_write: Option<u32>,
+    /// Whether Portolan may add a function library to a replica set's data, by which it recognises a server that has
+    /// lost its settings. True if left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mark_data: Option<bool>,
     /// How far a replica may be behind and still get readers; written like `failover_max_lag`, and `auto` if left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_max_lag: Option<MaxLag>,

@@ -137,9 +137,8 @@ impl Shard {
     /// Whether a node outside cluster mode needs no reconfiguration. That is so if its role and master match the stored
     /// ones, or if it is a new, empty replica.
     pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
-        let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
         probe.role == node.role && !self.is_left_by(probe)
-            || node.synced_at == 0 && is_empty && node.role == Role::Slave
+            || node.synced_at == 0 && probe.is_empty() && node.role == Role::Slave
     }
 
     /// Whether the probed node replicates from a server other than this shard's master. Applies to nodes that are not

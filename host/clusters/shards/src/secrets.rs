@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use portolan_consensus::ClusterKey;
-use portolan_engine::{KeySample, NodeId, NodeTls, TlsSettings};
+use portolan_engine::{NodeId, NodeTls, TlsSettings};
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -22,8 +22,6 @@ use crate::sealed::{TLS_CONTEXT, context};
 /// Decrypted TLS settings that were not used for this long are dropped from the cache when other settings are
 /// decrypted.
 const UNUSED: Duration = Duration::from_secs(600);
-
-const SAMPLE_CONTEXT: &str = "shards/key-sample";
 
 /// Encrypts and decrypts the secrets of clusters.
 #[derive(Clone)]
@@ -62,15 +60,6 @@ impl NodeSecrets {
             )
         })
         .map(Some)
-    }
-
-    /// Encrypts a sample of keys. Key names may be secrets, such as session ids.
-    pub(crate) fn seal_sample(&self, sample: &KeySample) -> Option<String> {
-        self.seal_in(SAMPLE_CONTEXT, &serde_json::to_string(sample).ok()?).ok()
-    }
-
-    pub(crate) fn open_sample(&self, sealed: &str) -> Option<KeySample> {
-        serde_json::from_str(&self.unseal(sealed, SAMPLE_CONTEXT, |reason| reason).ok()?).ok()
     }
 
     /// Validates and encrypts TLS settings.

@@ -2,6 +2,7 @@
 
 mod adoption;
 mod clusters;
+mod consent;
 mod evidence;
 mod failover;
 mod failover_waits;

@@ -51,6 +51,11 @@ impl ClusterStore {
         self.group.supports(Feature::NodeIdentity)
     }
 
+    /// Whether all members support [`Feature::DataProof`].
+    pub(crate) fn is_at_level_5(&self) -> bool {
+        self.group.supports(Feature::DataProof)
+    }
+
     /// Whether all members support [`Feature::MigrationSteps`].
     pub(crate) fn has_steps(&self) -> bool {
         self.group.supports(Feature::MigrationSteps)

@@ -16,7 +16,7 @@ pub use self::tls::{CertificateUsage, CertificateView, TlsView};
 use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
-use crate::nodes::{cannot_copy, unproven};
+use crate::nodes::{Doubt, cannot_copy};
 use crate::probed::ProbedShard;
 use crate::secrets::NodeSecrets;
 
@@ -333,7 +333,7 @@ impl ShardView {
             let is_astray = node.role == Role::Slave
                 && !shard.cluster.mode.is_sharded()
                 && !seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe));
-            view.awaits_adoption = seen.as_ref().is_err_and(|error| *error == unproven());
+            view.awaits_adoption = seen.as_ref().is_err_and(|error| Doubt::of(error).is_some());
             if let (Role::Slave, Ok(probe), Some((_, theirs))) = (node.role, seen, master) {
                 view.failover_blockers.extend(cannot_copy(probe, theirs));
             }

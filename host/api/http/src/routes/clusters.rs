@@ -86,7 +86,9 @@ fn nodes() -> Vec<Route> {
             .get(shards::node, "Get a node")
             .patch(shards::change_node, "Set the address of a node")
             .example(json!({"addr": "127.0.0.1:7003", "site": "east", "priority": 10})),
-        in_cluster("/nodes/{id}/adopt").post(shards::adopt_node, "Adopt a node"),
+        in_cluster("/nodes/{id}/adopt")
+            .post(shards::adopt_node, "Adopt a node")
+            .example(json!({"keep_data": false})),
         in_cluster("/nodes/{id}/drain")
             .post(shards::drain_node, "Drain a node")
             .example(json!({"force": false})),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use portolan_api_types::clusters::{DrainNodeBody, MAX_RESUME_TIMEOUT_MS, ResumeNodeBody};
+use portolan_api_types::clusters::{
+    AdoptNodeBody, DrainNodeBody, MAX_RESUME_TIMEOUT_MS, ResumeNodeBody,
+};
 use portolan_types::message;
 
 use super::envelope::{Data, OptionalBody, Shared, as_400, done};
@@ -46,8 +48,14 @@ pub(crate) async fn resume_node(
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}/adopt`
 pub(crate) async fn adopt_node(
     State(state): Shared,
+    client: Client,
     Names((namespace, cluster, id)): Names<(String, String, String)>,
+    OptionalBody(AdoptNodeBody { keep_data }): OptionalBody<AdoptNodeBody>,
 ) -> Result<Data, ApiError> {
-    state.shards.configurator.adopt_node(&namespace, &cluster, &id).await?;
-    Ok(done(None))
+    client.changed("adopt keep_data", false, keep_data);
+    let configurator = &state.shards.configurator;
+    Ok(done(match keep_data {
+        true => Some(configurator.keep_data_of(&namespace, &cluster, &id).await?),
+        false => configurator.adopt_node(&namespace, &cluster, &id).await.map(|()| None)?,
+    }))
 }

@@ -191,8 +191,9 @@ pub fn drain_node(cluster: &ClusterRef, node: &str, force: bool) -> Call<Envelop
 }
 
 /// Accepts the server at a node's address as that node, whatever data it has.
-pub fn adopt_node(cluster: &ClusterRef, node: &str) -> Call<Envelope> {
-    call(Method::POST, cluster, format!("/nodes/{}/adopt", segment(node)))
+pub fn adopt_node(cluster: &ClusterRef, node: &str, keep_data: bool) -> Call<Envelope> {
+    let path = format!("/nodes/{}/adopt", segment(node));
+    call(Method::POST, cluster, path).with(&AdoptNodeBody { keep_data })
 }
 
 /// Puts a drained node back into service. The answer is 503 if it has not caught up in time.

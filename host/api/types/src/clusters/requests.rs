@@ -391,3 +391,11 @@ impl From<PlanTrigger> for Trigger {
         }
     }
 }
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct AdoptNodeBody {
+    /// Keeps the server's data: the node becomes the master, and the shard's other nodes give up their data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_data: bool,
+}

@@ -83,6 +83,9 @@ pub enum NodeCommand {
         /// The node
         #[arg(value_name = "NODE_ID|HOST:PORT")]
         node: String,
+        /// Keep this server's data, as after a restore: it becomes the master, and the shard's other nodes lose theirs
+        #[arg(long)]
+        keep_data: bool,
     },
     /// Take a node out of service for maintenance; a master hands over first
     Drain(DrainNode),
@@ -143,9 +146,12 @@ impl Run for NodeCommand {
                 let call = api::change_node(&cluster, &node, &changes.into());
                 done(session, call, format!("node {node} is changed")).await
             }
-            Self::Adopt { cluster, node } => {
-                done(session, api::adopt_node(&cluster, &node), format!("node {node} is adopted"))
-                    .await
+            Self::Adopt { cluster, node, keep_data } => {
+                let sentence = match keep_data {
+                    true => format!("node {node} is the master, and the other nodes copy its data"),
+                    false => format!("node {node} is adopted"),
+                };
+                done(session, api::adopt_node(&cluster, &node, keep_data), sentence).await
             }
             Self::Release(release) => release.run(session).await,
             Self::Drain(drain) => drain.run(session).await,

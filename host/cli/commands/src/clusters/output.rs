@@ -66,6 +66,9 @@ pub(super) fn warn(session: &Session, answer: &Value) {
     for warning in warnings(answer).into_iter().chain(of_migrations) {
         session.note(&format!("warning: {warning}"));
     }
+    for note in PushReport::deserialize(&answer["pushed"]).unwrap_or_default().notes {
+        session.note(&note);
+    }
 }
 
 /// The output of `--json`: the `data` field of the API's answer, with the ids of queued slot migrations added.

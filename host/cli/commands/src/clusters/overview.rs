@@ -62,6 +62,7 @@ pub(crate) fn preview(name: &ClusterRef, preview: &TakeoverPreview) -> String {
     let mut lines =
         vec![format!("{name} has the mode {}. While Portolan manages it:", preview.mode)];
     lines.extend(preview.changes.iter().map(|it| format!("- {it}")));
+    lines.extend(preview.warnings.iter().map(|it| format!("warning: {it}")));
     lines.extend(preview.obstacles.iter().map(|it| format!("It cannot be taken over now: {it}")));
     lines.join("\n")
 }

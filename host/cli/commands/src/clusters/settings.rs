@@ -16,7 +16,7 @@ use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
 /// The setting names that `--default` accepts.
-const NAMES: [&str; 15] = [
+const NAMES: [&str; 16] = [
     "probe_interval_ms",
     "probe_timeout_ms",
     "failover_after",
@@ -30,6 +30,7 @@ const NAMES: [&str; 15] = [
     "home_site",
     "sentinel_name",
     "min_replicas_to_write",
+    "mark_data",
     "replica_max_lag",
     "accepted_differences",
 ];
@@ -98,6 +99,11 @@ pub struct Changes {
     #[arg(long, value_name = "N|auto|off")]
     #[serde(skip_serializing_if = "Option::is_none")]
     replica_max_lag: Option<MaxLag>,
+    /// Whether Portolan may add a function library to a replica set's data, to recognise a server that has lost its
+    /// settings
+    #[arg(long, action = ArgAction::Set, value_name = "true|false", hide_possible_values = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mark_data: Option<bool>,
     /// The accepted differences between replicas and their masters, by the names that `portolan site check` shows;
     /// replaces the list
     #[arg(long = "accept-differences", value_name = "NAME,...", value_delimiter = ',')]
@@ -285,6 +291,7 @@ mod tests {
             replica_max_lag: "1".parse().ok(),
             accepted_differences: ["version".to_owned()].into(),
             accept_evictions: true,
+            mark_data: Some(true),
             ..Default::default()
         });
         let mut known: Vec<&str> = known.as_object().unwrap().keys().map(String::as_str).collect();

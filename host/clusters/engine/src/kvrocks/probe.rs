@@ -10,6 +10,7 @@ use crate::info::process;
 use crate::info::{self, field, number};
 use crate::link::command;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe, WriteRefusal};
+use crate::storage::Storage;
 use crate::topology::Role;
 
 /// Free disk space, in bytes, below which a node may refuse the next write.
@@ -77,6 +78,7 @@ impl Kvrocks {
         info: &str,
     ) -> Result<Probe, NodeError> {
         probe.process = process(info);
+        probe.storage = Some(Storage::of(info));
         let mut writes = WriteProbe::of(info, probe.sequence);
         let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
         // Decide whether to send a trial write, which shows whether the master still accepts writes. Never send one to

@@ -7,6 +7,7 @@ use super::{Redis, stranger};
 use crate::info::{self, field, keyspace, number};
 use crate::node::{ClusterState, Lineage, NodeAccess, NodeError, Probe, WriteRefusal};
 use crate::release::Release;
+use crate::storage::Storage;
 use crate::topology::Role;
 
 impl Redis {
@@ -37,6 +38,8 @@ impl Redis {
         probe.process = info::process(info);
         probe.release = Release::of(info);
         probe.lineage = lineage(info);
+        let flushes = self.count_flushes(node, &probe).await?;
+        probe.storage = Some(Storage { flushes, ..Storage::of(info) });
         probe.last_write = self.last_writes.note(&node.addr, &probe);
         probe.is_withholding =
             info.contains("state=wait_bgsave") && self.is_withholding(node).await?;

@@ -18,7 +18,7 @@ use crate::pruning::prune_if_full;
 type DataState = (Option<String>, u64, Option<u64>, u64);
 
 /// An address that has not been probed for this long can be forgotten, because its node was removed or has moved.
-const FORGET_AFTER: Duration = Duration::from_secs(3_600);
+pub(super) const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 
 struct LastWrite {
     state: DataState,
@@ -70,6 +70,8 @@ impl Redis {
         let info = info?;
         // If `ACL CAT write` failed, count every command as a write, except those that Portolan and replicas send.
         let is_writing = |name: &str| match &writing {
+            // Portolan itself writes and removes its mark.
+            _ if name.starts_with("function|") => false,
             Ok(writing) => writing.contains(name),
             Err(_) => !NEVER_WRITING.contains(&name.split('|').next().unwrap_or(name)),
         };

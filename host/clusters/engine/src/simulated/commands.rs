@@ -113,7 +113,7 @@ impl<'a> Request<'a> {
     }
 
     fn is_write(&self) -> bool {
-        WRITES.contains(&&*self.name)
+        WRITES.contains(&&*self.name) || self.name == "function" && self.sub != "list"
     }
 
     fn is_change(&self) -> bool {
@@ -204,7 +204,7 @@ impl State {
             return Reply::Status("QUEUED");
         }
         if session.is_portolan && request.is_change() {
-            let command = command.join(" ");
+            let command = command.join(" ").replace('\n', " ");
             self.note(at, format_args!("<- {command}"));
             self.changes.push(ReceivedChange { at: self.now, server: ServerId(at), command });
         }
@@ -238,7 +238,12 @@ impl State {
             "config" => server.config(request),
             "slaveof" | "replicaof" => self.replica_of(at, request),
             "subscribe" | "psubscribe" | "publish" | "pubsub" => server.pubsub(session, request),
-            "acl" | "command" | "function" | "module" => admin::catalogue(request, &WRITES),
+            "function" => server.function(request),
+            "save" => {
+                server.save_snapshot(now);
+                OK
+            }
+            "acl" | "command" | "module" => admin::catalogue(request, &WRITES),
             "cluster" if server.setup.is_clustered => self.cluster_command(at, request),
             "cluster" => Err("ERR This instance has cluster support disabled".into()),
             "migrate" => self.migrate(at, request),

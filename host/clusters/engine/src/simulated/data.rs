@@ -32,6 +32,21 @@ pub(super) fn slot_key(key: &str) -> SlotKey {
     (hash_slot(key), key.into())
 }
 
+/// The one function library that a server can have is kept among its keys, beyond the last slot. So it is saved, loaded
+/// and replicated with them, as on real servers.
+pub(super) fn library_key() -> SlotKey {
+    (u16::MAX, "library".into())
+}
+
+/// The keys that clients see.
+pub(super) fn user_keys(keys: &Keys) -> impl Iterator<Item = (&SlotKey, &Arc<str>)> {
+    keys.range(..library_key())
+}
+
+pub(super) fn key_count(keys: &Keys) -> usize {
+    keys.len() - usize::from(keys.contains_key(&library_key()))
+}
+
 pub(super) fn keys_in(keys: &Keys, slot: u16) -> impl Iterator<Item = &SlotKey> {
     keys.range((slot, Arc::from(""))..).map(|(key, _)| key).take_while(move |key| key.0 == slot)
 }
@@ -41,6 +56,8 @@ pub(super) fn keys_in(keys: &Keys, slot: u16) -> impl Iterator<Item = &SlotKey> 
 pub(super) enum Entry {
     Set(SlotKey, Arc<str>),
     Delete(SlotKey),
+    /// `FLUSHDB`.
+    Flush,
     /// `SELECT 0`, which real servers send before the first write of a stream.
     Select,
     Ping,
@@ -55,6 +72,7 @@ impl Entry {
         match self {
             Self::Set((_, key), value) => encoded_length(&[3, key.len(), value.len()]),
             Self::Delete((_, key)) => encoded_length(&[3, key.len()]),
+            Self::Flush => encoded_length(&[7]),
             Self::Select => encoded_length(&[6, 1]),
             Self::Ping => encoded_length(&[4]),
             Self::Publish(channel, text) => encoded_length(&[7, channel.len(), text.len()]),
@@ -63,15 +81,16 @@ impl Entry {
     }
 
     pub(super) fn is_write(&self) -> bool {
-        matches!(self, Self::Set(..) | Self::Delete(_))
+        matches!(self, Self::Set(..) | Self::Delete(_) | Self::Flush)
     }
 
     pub(super) fn apply_to(&self, keys: &mut Keys) {
         match self {
-            Self::Set(key, value) => keys.insert(key.clone(), value.clone()),
-            Self::Delete(key) => keys.remove(key),
-            _ => None,
-        };
+            Self::Set(key, value) => drop(keys.insert(key.clone(), value.clone())),
+            Self::Delete(key) => drop(keys.remove(key)),
+            Self::Flush => keys.retain(|key, _| *key == library_key()),
+            _ => {}
+        }
     }
 }
 

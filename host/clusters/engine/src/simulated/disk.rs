@@ -23,8 +23,11 @@ pub(super) struct Snapshot {
 }
 
 /// The append-only file (AOF) of a simulated Redis server. It does not record the server's replication id.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct AppendOnlyFile {
+    exists: bool,
+    /// Whether `INFO` counts the base. As on real servers, the process that has created the file does not.
+    is_base_counted: bool,
     base: Keys,
     entries: Vec<Entry>,
     entry_bytes: u64,
@@ -32,7 +35,7 @@ pub(super) struct AppendOnlyFile {
 
 impl AppendOnlyFile {
     pub(super) fn rewritten(keys: &Keys) -> Self {
-        Self { base: keys.clone(), ..Self::default() }
+        Self { exists: true, is_base_counted: true, base: keys.clone(), ..Self::default() }
     }
 
     pub(super) fn append(&mut self, entry: Entry) {
@@ -41,19 +44,25 @@ impl AppendOnlyFile {
     }
 
     pub(super) fn base_bytes(&self) -> u64 {
-        SNAPSHOT_BYTES.0 + SNAPSHOT_BYTES.1 * self.base.len() as u64
+        u64::from(self.is_base_counted)
+            * (SNAPSHOT_BYTES.0 + SNAPSHOT_BYTES.1 * self.base.len() as u64)
     }
 
     pub(super) fn bytes(&self) -> u64 {
         self.base_bytes() + self.entry_bytes
     }
 
-    pub(super) fn load(&self) -> Keys {
+    pub(super) fn load(&mut self) -> Keys {
+        self.is_base_counted = std::mem::replace(&mut self.exists, true);
         let mut keys = self.base.clone();
         self.entries.iter().for_each(|entry| entry.apply_to(&mut keys));
         keys
     }
 }
+
+/// A copy of a server's data files.
+#[derive(Debug, Clone)]
+pub struct Backup(Snapshot, AppendOnlyFile);
 
 #[derive(Debug)]
 pub(super) struct Disk {
@@ -73,6 +82,14 @@ impl Disk {
             settings: setup.settings(),
             replica_of: setup.replica_of.clone(),
         }
+    }
+
+    pub(super) fn back_up(&self) -> Backup {
+        Backup(self.snapshot.clone(), self.log.clone())
+    }
+
+    pub(super) fn restore(&mut self, Backup(snapshot, log): Backup) {
+        (self.snapshot, self.log) = (snapshot, log);
     }
 
     pub(super) fn damage(&mut self, damage: Damage) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cluster::OpenSlot;
-use super::data::{Entry, HexId, Keys, Position, ReplicationHistory};
-use super::server::{Process, Server};
+use super::data::{Entry, HexId, Keys, Position, ReplicationHistory, key_count};
+use super::server::{PORT, Process, Server};
 use super::state::{Origin, ServerId, State, TICKS_PER_SECOND};
 
 /// The default of `repl-timeout`.
@@ -56,6 +56,7 @@ pub(super) struct Link {
 #[derive(Debug)]
 pub(super) struct Upstream {
     pub(super) host: String,
+    pub(super) port: u16,
     pub(super) link: Option<Link>,
     /// Whether the master refused the last connection attempt. The replica tries again at the next full second.
     is_refused: bool,
@@ -65,7 +66,7 @@ pub(super) struct Upstream {
 
 impl Upstream {
     pub(super) fn new(host: String) -> Self {
-        Self { host, link: None, is_refused: false, last_up_at: None }
+        Self { host, port: PORT, link: None, is_refused: false, last_up_at: None }
     }
 }
 
@@ -161,7 +162,7 @@ impl State {
     pub(super) fn follow_master(&mut self, at: usize) {
         while let Some(packet) = self.next_packet(at) {
             if let Packet::Copy(keys, ..) = &packet {
-                self.note(at, format_args!("gets a full copy of {} keys", keys.len()));
+                self.note(at, format_args!("gets a full copy of {} keys", key_count(keys)));
             }
             self.servers[at].receive(packet, self.now);
         }

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use super::cluster::NodeTable;
-use super::data::{Entry, HexId, Keys, ReplicationHistory};
+use super::data::{Entry, HexId, Keys, ReplicationHistory, key_count, library_key};
 use super::disk::{AppendOnlyFile, Disk, Snapshot};
 use super::event_loop::Connection;
 use super::replication::{Follower, Packet, Upstream};
@@ -30,6 +30,11 @@ pub(super) struct Counters {
     pub(super) deletes: u64,
     pub(super) full_copies: u64,
     pub(super) partial_copies: u64,
+    pub(super) flushes: u64,
+    pub(super) loaded_keys: usize,
+    pub(super) saves: u64,
+    /// When the last snapshot was saved, in seconds since the start.
+    pub(super) saved_at: u64,
     /// The number of changes since the last snapshot.
     pub(super) unsaved: u64,
 }
@@ -147,6 +152,7 @@ impl Server {
             run_id: self.new_id(),
             settings: self.disk.settings.clone(),
             upstream: master.map(Upstream::new),
+            counters: Counters { loaded_keys: key_count(&keys), ..Counters::default() },
             keys,
             history,
             ..Process::default()
@@ -159,7 +165,7 @@ impl Server {
     }
 
     pub(super) fn begin_loading(&mut self, now: Instant) {
-        if !self.process.keys.is_empty() {
+        if key_count(&self.process.keys) > 0 {
             let ms = self.random.random_range(0..MOST_LOADING_MS);
             self.process.loading_until = Some(now + Duration::from_millis(ms));
         }
@@ -170,6 +176,13 @@ impl Server {
         self.is_running = false;
         self.process = Process::default();
         self.connections.values_mut().for_each(Connection::close);
+    }
+
+    /// Writes a snapshot, and counts it.
+    pub(super) fn save_snapshot(&mut self, now: Instant) {
+        self.save();
+        self.process.counters.saves += 1;
+        self.process.counters.saved_at = (now - self.started_at).as_secs();
     }
 
     /// Writes a snapshot.
@@ -183,6 +196,7 @@ impl Server {
     /// Replaces all keys, in memory and on the disk.
     pub(super) fn replace_keys(&mut self, keys: Keys) {
         self.disk.log = AppendOnlyFile::rewritten(&keys);
+        self.process.counters.loaded_keys = key_count(&keys);
         (self.process.keys, self.process.log_has_select) = (keys, false);
     }
 
@@ -202,8 +216,13 @@ impl Server {
     /// Applies a replicated command, such as a write, whether it comes from a client or from the master.
     pub(super) fn apply(&mut self, entry: &Entry) {
         let process = &mut self.process;
+        if matches!(entry, Entry::Flush) {
+            process.counters.unsaved += key_count(&process.keys) as u64;
+        }
         entry.apply_to(&mut process.keys);
         match entry {
+            Entry::Set(key, _) | Entry::Delete(key) if *key == library_key() => {}
+            Entry::Flush => process.counters.flushes += 1,
             Entry::Set(..) => process.counters.sets += 1,
             Entry::Delete(_) => process.counters.deletes += 1,
             Entry::Publish(channel, text) => return self.publish(channel, text),

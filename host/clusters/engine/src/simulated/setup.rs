@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 /// The settings that a simulated server knows, with their defaults.
-const DEFAULTS: [(&str, &str); 20] = [
+const DEFAULTS: [(&str, &str); 21] = [
+    ("appendfsync", "no"),
     ("appendonly", "no"),
     ("cluster-allow-replica-migration", "yes"),
     ("cluster-node-timeout", "15000"),

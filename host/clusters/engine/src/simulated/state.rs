@@ -86,6 +86,8 @@ pub(super) struct State {
     pub(super) now: Instant,
     pub(super) began_at: Instant,
     pub(super) random: StdRng,
+    /// The source of the ids and tags that Portolan makes up.
+    pub(super) ids: StdRng,
     next_tick: Instant,
     addresses: u32,
     serial: u64,
@@ -103,6 +105,7 @@ impl State {
             now,
             began_at: now,
             random: StdRng::seed_from_u64(seed),
+            ids: StdRng::seed_from_u64(!seed),
             next_tick: now,
             addresses: 0,
             serial: 0,
@@ -204,7 +207,7 @@ impl State {
             && ticks.is_multiple_of(TICKS_PER_SNAPSHOT)
             && server.process.counters.unsaved > 0
         {
-            server.save();
+            server.save_snapshot(self.now);
         }
         if server.setup.is_clustered {
             self.cluster_tick(at);

@@ -13,7 +13,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::commands::Session;
-use super::disk::Damage;
+use super::data::user_keys;
+use super::disk::{Backup, Damage};
 use super::resp::{self, Reply};
 use super::sentinel::{Sentinel, SentinelSetup};
 use super::setup::{Persistence, Release, Setup};
@@ -83,6 +84,10 @@ impl World {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.0.state.lock()
+    }
+
+    pub(crate) fn random_bits(&self) -> u32 {
+        self.lock().ids.random()
     }
 
     pub(super) fn ring(&self) {
@@ -236,7 +241,17 @@ impl World {
     /// The keys and values in a server's memory.
     pub fn contents(&self, id: ServerId) -> BTreeMap<Arc<str>, Arc<str>> {
         let keys = &self.lock().servers[id.0].process.keys;
-        keys.iter().map(|((_, key), value)| (key.clone(), value.clone())).collect()
+        user_keys(keys).map(|((_, key), value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// The files of a server, to be put back with [`World::restore`].
+    pub fn back_up(&self, id: ServerId) -> Backup {
+        self.lock().servers[id.0].disk.back_up()
+    }
+
+    /// Replaces the files of a server that does not run.
+    pub fn restore(&self, id: ServerId, backup: Backup) {
+        self.change(|state| state.servers[id.0].disk.restore(backup));
     }
 
     /// All changes that Portolan has made, oldest first.

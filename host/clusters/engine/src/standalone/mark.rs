@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use crate::kind::EngineKind;
 use crate::link::command;
-use crate::names::NodeId;
+use crate::names::{NodeId, SetTag, random_bits};
 use crate::node::{ClusterState, NodeError, Probe};
 use crate::settings::OWN_NUMBERS as BASE;
 
@@ -27,6 +27,8 @@ const TITLE: &str = "proc-title-template";
 const TITLE_PREFIX: &str = "portolan:";
 /// The word in the process title that marks a paused node, because `INFO` does not show a pause before Redis 8.
 const TITLE_FENCED: &str = "portolan:fenced";
+/// Begins the word with which an operator names the replica set in a generated configuration.
+const TITLE_SET: &str = "portolan-set:";
 /// Portolan reuses two Kvrocks settings to store its own values on a node. `TAG` holds a random number that identifies
 /// the node, and `VERSION` holds the topology version. Each constant is the setting's name and its default value.
 const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
@@ -42,6 +44,8 @@ pub(super) struct Mark {
     /// settings. `None` if the settings do not have them.
     stamp: Option<(u64, u64)>,
     pub(super) is_paused: bool,
+    /// The replica set that the operator has named in the settings.
+    pub(super) set_tag: Option<SetTag>,
     directory: String,
     /// The setting `proc-title-template` without the words that Portolan adds to it. `None` for Kvrocks.
     title: Option<String>,
@@ -68,7 +72,9 @@ impl Mark {
             let number = |name| settings.get(name)?.parse::<u64>().ok();
             let (tag, version) = (number(TAG.0)?, number(VERSION.0)?);
             let stamp = Some(tag).filter(|tag| *tag >= BASE).zip(version.checked_sub(BASE));
-            return Some(Self { stamp, is_paused: false, directory, title: None });
+            let set_tag =
+                u32::try_from(tag).ok().filter(|_| tag >= BASE && stamp.is_none()).map(SetTag);
+            return Some(Self { stamp, is_paused: false, set_tag, directory, title: None });
         };
         let (ours, theirs): (Vec<_>, Vec<_>) =
             title.split(' ').partition(|word| word.starts_with(TITLE_PREFIX));
@@ -79,6 +85,7 @@ impl Mark {
         Some(Self {
             stamp,
             is_paused: ours.contains(&TITLE_FENCED),
+            set_tag: theirs.iter().find_map(|it| SetTag::parse(it.strip_prefix(TITLE_SET)?)),
             directory,
             title: Some(theirs.join(" ")),
         })
@@ -121,9 +128,19 @@ impl Mark {
 /// Creates the node id for a server that joins a replica set. `probed` is the id read from the server. Its leading
 /// digits are replaced with a new random number, the tag. Portolan later recognises the server by that tag.
 pub fn tagged_anew(probed: &NodeId) -> NodeId {
-    let tag = rand::random_range(BASE..2 * BASE);
+    let tag = BASE + u64::from(random_bits()) % BASE;
     let id = format!("{tag:08x}{}", &probed.as_str()[TAG_DIGITS..]);
     id.parse().unwrap_or_else(|_| probed.clone())
+}
+
+/// The line of a configuration file by which a server belongs to a replica set from its start.
+pub fn tag_line(kind: EngineKind, set: SetTag) -> String {
+    match kind {
+        EngineKind::Kvrocks => format!("{} {}", TAG.0, set.0),
+        EngineKind::Redis => {
+            format!("{TITLE} \"{{title}} {{listen-addr}} {{server-mode}} {TITLE_SET}{set}\"")
+        }
+    }
 }
 
 /// Checks that a probe of a server outside cluster mode comes from the node `id`.
@@ -180,6 +197,17 @@ mod tests {
                 mark.clear();
                 prop_assert_eq!(written(&mark), plain);
             }
+        }
+    }
+
+    #[test]
+    fn the_printed_line_names_the_set_and_no_node() {
+        let set = SetTag::of(&tagged_anew(&NodeId::random()));
+        for kind in [EngineKind::Kvrocks, EngineKind::Redis] {
+            let line = tag_line(kind, set).replace('"', "");
+            let setting = line.split_once(' ').unwrap();
+            let mark = read(&[("dir", "/data"), (VERSION.0, "10000"), setting]);
+            assert_eq!((mark.set_tag, mark.state()), (Some(set), ClusterState::Outside), "{line}");
         }
     }
 

@@ -80,7 +80,7 @@ impl Standalone {
         let info: String = links.ask(node, &command(&["INFO", "commandstats"])).await?;
         let described: Vec<Value> = links.ask(node, &command(&["COMMAND"])).await?;
         let writing = Vec::from_iter(described.into_iter().filter_map(name_if_writing));
-        Ok(command_calls(&info, |name| writing.iter().any(|it| it == name)))
+        Ok(command_calls(&info, |name| name != "function" && writing.iter().any(|it| it == name)))
     }
 }
 

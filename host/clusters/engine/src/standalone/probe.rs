@@ -20,6 +20,9 @@ use crate::topology::Role;
 /// and unassigned. Port 0 is not used: in the configuration file, it would keep Kvrocks from starting.
 pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
 pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
+/// The fake master of a server in quarantine, of any kind. The address itself tells every member, and every later
+/// leader, that an operator has to decide about the server's data.
+pub(super) const QUARANTINED: [&str; 2] = ["127.0.0.1", "8"];
 
 /// The state of a node outside cluster mode, read in one request: the identity and topology version in its settings,
 /// its probe, and its `INFO`.
@@ -78,10 +81,14 @@ pub(super) async fn read_while_loading(
     })?;
     let mut probe = info::probe(&info, &mark.id(), mark.state())?;
     probe.is_fenced = mark.is_paused;
+    probe.set_tag = mark.set_tag;
     probe.replicas = replicas(&info);
     match master(&info) {
         Some(HELD) => probe.is_held = true,
         Some(FENCED) => (probe.role, probe.is_fenced) = (Role::Master, true),
+        Some(QUARANTINED) => {
+            (probe.role, probe.is_fenced, probe.is_quarantined) = (Role::Master, true, true)
+        }
         master => probe.follows = master.and_then(|it| NodeAddr::listed(&it.join(":"))),
     }
     Ok(Reading { mark, probe, info })

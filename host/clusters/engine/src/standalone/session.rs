@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Standalone;
 use super::mark::{Mark, check_identity};
-use super::probe::{FENCED, HELD, Reading, read, read_while_loading};
+use super::probe::{FENCED, HELD, QUARANTINED, Reading, read, read_while_loading};
 use crate::clusterx::{Applied, PushMode, id_at};
 use crate::engine::Engine;
 use crate::info::{field, replication};
@@ -60,6 +60,8 @@ pub(super) enum NodeOperation<'a> {
     Hold,
     /// Keeps a master from taking writes.
     Fence,
+    /// Makes a master read-only, or ends that.
+    Quarantine(bool),
     /// Makes the node follow no master (`SLAVEOF NO ONE`).
     Unlink,
     /// Makes a Redis or Valkey replica request a full copy of its master's data. This happens only if the replica is
@@ -67,6 +69,8 @@ pub(super) enum NodeOperation<'a> {
     CopyAnew(&'a Topology),
     /// Saves the node's role, identity and topology version in its configuration file.
     Persist,
+    /// Like `Persist`, but fails if the node has a configuration file that it cannot write.
+    Save,
     /// Removes Portolan's identifying tag, the topology version and any fence from the node.
     Unmark,
 }
@@ -127,14 +131,22 @@ impl Standalone {
         loop {
             let link = NodeConnections::single(CLIENT_NAME, node).await?;
             let changed = async {
-                let Reading { mark, probe, .. } = read(self.kind(), &link, node).await?;
+                let Reading { mark, probe, info } = read(self.kind(), &link, node).await?;
                 let after = Applied {
                     was_replica: probe.role == Role::Slave,
                     is_linked: probe.is_linked,
                     sequence: probe.sequence,
                 };
-                let mut session =
-                    Session { engine: self, link: &link, node, mark, before: probe, after };
+                let has_file = field(&info, "config_file").is_some_and(|it| !it.is_empty());
+                let mut session = Session {
+                    engine: self,
+                    link: &link,
+                    node,
+                    mark,
+                    has_file,
+                    before: probe,
+                    after,
+                };
                 session.run(change).await.map(|()| session.after)
             };
             match Box::pin(changed).await {
@@ -151,6 +163,8 @@ struct Session<'a> {
     node: &'a NodeAccess,
     /// The identity, topology version and pause flag to store in the node's settings.
     mark: Mark,
+    /// Whether the server was started with a configuration file.
+    has_file: bool,
     before: Probe,
     after: Applied,
 }
@@ -171,6 +185,10 @@ impl Session<'_> {
             }
             NodeOperation::Hold if is_replica && !self.before.is_held => self.follow(HELD).await,
             NodeOperation::Fence if is_master => self.fence().await,
+            NodeOperation::Quarantine(true) if is_master => self.follow(QUARANTINED).await,
+            NodeOperation::Quarantine(false) if self.before.is_quarantined => {
+                self.follow(NO_ONE).await
+            }
             NodeOperation::Unlink => self.follow(NO_ONE).await,
             NodeOperation::CopyAnew(topology) => {
                 id_at(&self.before, topology)?;
@@ -179,6 +197,9 @@ impl Session<'_> {
                 self.reconnect_by(NO_ONE).await
             }
             NodeOperation::Persist if !self.before.is_fenced => self.persist().await,
+            NodeOperation::Save if self.has_file && !self.before.is_fenced => {
+                self.send([command(&["CONFIG", "REWRITE"])]).await
+            }
             NodeOperation::Unmark => {
                 self.mark.clear();
                 if is_master {
@@ -187,7 +208,11 @@ impl Session<'_> {
                 self.write_mark().await?;
                 self.persist().await
             }
-            NodeOperation::Hold | NodeOperation::Fence | NodeOperation::Persist => Ok(()),
+            NodeOperation::Hold
+            | NodeOperation::Fence
+            | NodeOperation::Quarantine(_)
+            | NodeOperation::Persist
+            | NodeOperation::Save => Ok(()),
         }
     }
 

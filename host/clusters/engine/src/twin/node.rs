@@ -23,11 +23,13 @@ pub struct TwinSettings {
     pub can_pause: bool,
     /// Whether the node compares replication histories, as with `use-rsid-psync`.
     pub compares_histories: bool,
+    /// Whether migrated slots stay with their target under a topology that names the former owner, as in Redis.
+    pub keeps_migrated_slots: bool,
 }
 
 impl Default for TwinSettings {
     fn default() -> Self {
-        Self { can_pause: true, compares_histories: false }
+        Self { can_pause: true, compares_histories: false, keeps_migrated_slots: false }
     }
 }
 
@@ -289,10 +291,11 @@ impl TwinNode {
         };
         let membership = KnownTopology { topology, me };
         let mut given = SlotSet::default();
-        for (sent, _) in self.run.sent.drain(..) {
-            given.insert(sent);
-        }
-        self.run.received = SlotSet::default();
+        self.run.sent.iter().for_each(|(sent, _)| given.insert(*sent));
+        let (keeps, owned) = (self.settings.keeps_migrated_slots, &membership.me().slots);
+        self.run.sent.retain(|(sent, _)| keeps && owned.overlaps(*sent));
+        self.run.received =
+            if keeps { self.run.received.without(owned) } else { SlotSet::default() };
         let is_master = membership.me().role == Role::Master;
         // Delete the keys of slots that have migrated away. As in Kvrocks, a replica does this itself too. The deletion
         // is a local write, so it raises the replica's sequence number independently of its master.

@@ -18,7 +18,7 @@
 //! 7. `outage` decides which nodes clients should avoid.
 //!
 //! Last, each node is assigned one `state`. The tables in `treatment` define how a node in each state is treated, and
-//! `repair` picks the next command for the node.
+//! `repair` picks the next command for the node. Debug builds check each plan against the `invariants`.
 //!
 //! In a cluster that Portolan only watches and does not manage, the `watch` module decides instead of the regular
 //! steps.
@@ -30,6 +30,7 @@ mod deposed;
 mod failover;
 mod follow;
 mod handover;
+mod invariants;
 mod latecomer;
 mod objection;
 mod outage;
@@ -192,7 +193,7 @@ impl RoundPlan {
         self.repairs.retain(|(node, repair)| match repair {
             Repair::Hold | Repair::Fence => true,
             Repair::Withhold(withholds) => *withholds,
-            Repair::Release | Repair::Resync => false,
+            Repair::Release | Repair::Resync | Repair::Quarantine(_) => false,
             Repair::Push(_) | Repair::Compare(_) => {
                 is_same && stored.nodes().any(|(_, unchanged)| unchanged == node)
             }
@@ -249,5 +250,6 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         plan.take(&steps, inputs, shard);
     }
     repair::decide(inputs, &mut plan);
+    debug_assert_eq!(invariants::check(inputs, &plan), Ok(()));
     plan
 }

@@ -52,6 +52,8 @@ pub(super) struct RoundProbes {
     pub(super) moving: Vec<Job>,
     pub(super) holds: HoldState,
     pub(super) sentinels: SentinelVerdict,
+    /// Whether all members would recognise a server in quarantine.
+    pub(super) may_quarantine: bool,
     /// Whether the cluster's stored state did not change while the nodes were probed. If it changed, nodes may have a
     /// newer topology than their probes show.
     pub(super) is_settled: bool,
@@ -85,13 +87,17 @@ pub(super) struct Evidence {
     /// For each replica of a replica set whose master may have failed, why it could not take over. Replicas that could
     /// are not listed.
     pub(super) blockers: BTreeMap<NodeId, Message>,
+    /// Whether the master is a cache that writes no files, so that its data ends with its process.
+    pub(super) keeps_nothing: bool,
+    /// Whether a restarted master has started from other files than it had written.
+    pub(super) is_restored: bool,
     /// Counts of the commands that a restarted master has executed since its start.
     pub(super) since_start: Option<SinceStart>,
     /// How each replica's keys compare with those of the restarted master. Keys are compared only if the master has
     /// accepted writes since its restart. Its sequence number then no longer shows whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
-    /// Whether the leader must still check a restarted master for lost data, by comparing its keys with a replica's.
-    /// That replica is expected to answer again soon.
+    /// Whether the leader must still check a restarted master for lost data, by comparing its keys with a replica's
+    /// or by reading its mark. The node that has not answered is expected to do so soon.
     pub(super) is_comparison_due: bool,
     /// The voters' verdicts on a master that the leader finds down.
     pub(super) votes: Option<DownVotes>,
@@ -183,8 +189,16 @@ impl Observer<'_> {
             let unanswered = self.unanswered.get_or_init(asked).await;
             evidence.is_silent_for_peers = unanswered.contains(&master.id);
         }
-        if is_new {
+        evidence.keeps_nothing =
+            self.nodes.files.get(&master.id).is_some_and(|it| it.keeps_nothing);
+        if let Some(probe) = restarted.filter(|_| is_new) {
             Box::pin(self.examine_restart(shard, &mut evidence)).await;
+            match Box::pin(self.nodes.is_restored(self.cluster, master, probe)).await {
+                Ok(is_restored) => {
+                    evidence.is_restored = is_restored && self.nodes.store.is_at_level_5()
+                }
+                Err(_) => evidence.is_comparison_due = true,
+            }
         }
         if is_down || is_contested || refuses || restarted.is_some() {
             evidence.views = self.views(shard).await;

@@ -7,13 +7,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{EngineKind, Lineage, NodeAccess, NodeId, PING_BYTES, Probe};
+use portolan_engine::{EngineKind, Lineage, NodeAccess, NodeId, PING_BYTES, Probe, Role};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::files::FileTracker;
 use super::health::{DataReading, ProbeHistory, leads};
-use super::sampler::Sampler;
+use crate::files::Files;
 use crate::keys;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
@@ -47,9 +48,12 @@ pub(crate) struct Readings {
     /// entries. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     histories: BTreeMap<u64, Vec<String>>,
-    /// A sample of a replica set's keys, encrypted with the cluster key. Stored from feature level 4.
+    /// What the files of each master, and of each node of a replica set, are known to hold. Stored from feature level 5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) files: BTreeMap<NodeId, Files>,
+    /// A sample of keys that release 0.4.0 stores. It is not used, and goes with the next write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) sealed_sample: Option<String>,
+    sealed_sample: Option<String>,
 }
 
 impl Document for Readings {}
@@ -93,13 +97,13 @@ impl Readings {
         })
     }
 
-    /// Whether these readings of a cluster's masters show the same server processes, replication histories and sample
-    /// of keys as `earlier`. Sequence numbers are not compared.
+    /// Whether these readings of a cluster's masters show the same server processes, replication histories and means
+    /// of proof as `earlier`. Sequence numbers are not compared.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
             && self.histories == earlier.histories
-            && self.sealed_sample == earlier.sealed_sample
+            && proofs(&self.files).eq(proofs(&earlier.files))
             && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
@@ -123,8 +127,14 @@ impl Readings {
                     it.is_multiple_of(PING_BYTES) && it / PING_BYTES <= age.as_secs()
                 })
         };
-        self.lineages == earlier.lineages && self.masters.iter().all(has_only_pinged)
+        self.lineages == earlier.lineages
+            && self.files == earlier.files
+            && self.masters.iter().all(has_only_pinged)
     }
+}
+
+fn proofs(all: &BTreeMap<NodeId, Files>) -> impl Iterator<Item = (&Option<String>, bool, bool)> {
+    all.values().map(|it| (&it.process, it.can_prove(), it.keeps_nothing))
 }
 
 /// The last stored sequence numbers and process ids of all masters.
@@ -157,7 +167,6 @@ pub(super) struct StoredReadings {
     /// Limits how often each shard's Kvrocks master is asked for a digest of its log. The tuple is (earliest time of
     /// the next request, server process that was last asked, sequence number of the last digest).
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
-    sampler: Sampler,
 }
 
 impl StoredReadings {
@@ -166,13 +175,14 @@ impl StoredReadings {
         store: &ClusterStore,
         cluster_ref: &ClusterRef,
         health: &mut ProbeHistory,
+        files: &mut FileTracker,
     ) -> Self {
         let readings = Readings::load(store, cluster_ref).await;
         for (master, reading) in readings.by_master() {
             health.trust(&master, reading);
         }
-        let sampler = Sampler::new(readings.sealed_sample.clone());
-        Self { histories: readings.histories.clone(), sampler, readings, ..Self::default() }
+        files.recall(&readings.files);
+        Self { histories: readings.histories.clone(), readings, ..Self::default() }
     }
 
     /// Records the current replication id, or the digest of the latest log entry, of each shard whose master has
@@ -206,7 +216,8 @@ impl StoredReadings {
         }
         for (shard, reading, digest) in join_all(asked).await.into_iter().flatten() {
             let (pause, sequence) = match digest {
-                Ok(_) => (MARK_EVERY, Some(reading.sequence)),
+                Ok(Some(_)) => (MARK_EVERY, Some(reading.sequence)),
+                Ok(None) => (EVERY, Some(reading.sequence)),
                 Err(_) => (EVERY, None),
             };
             self.marked.insert(shard, (Instant::now() + pause, reading.process.clone(), sequence));
@@ -228,21 +239,18 @@ impl StoredReadings {
         cluster_ref: &ClusterRef,
         stored: &Stored<Cluster>,
         health: &ProbeHistory,
+        files: &FileTracker,
     ) {
         let (store, cluster) = (&nodes.store, &stored.document);
         if store.is_at_level_4() {
             self.note_histories(nodes, cluster, health).await;
-            // Take no sample of the keys in a watch-only cluster, so that Portolan's database user there needs no right
-            // to read keys.
-            if !cluster.is_watched {
-                self.sampler.renew(nodes, cluster, health).await;
-            }
         }
-        let mut readings = Readings {
-            histories: self.histories.clone(),
-            sealed_sample: self.sampler.sealed.clone(),
-            ..Readings::default()
-        };
+        let mut readings = Readings { histories: self.histories.clone(), ..Readings::default() };
+        for (_, node) in cluster.nodes().filter(|_| store.is_at_level_5()) {
+            let is_judged = node.role == Role::Master || !cluster.mode.is_sharded();
+            let known = files.files(&node.id).filter(|_| is_judged);
+            readings.files.extend(known.map(|it| (node.id.clone(), it.clone())));
+        }
         let is_upgraded = store.is_upgraded();
         // Keep storing a replaced Redis or Valkey master's process id and sequence number until it is seen as a
         // replica. Any leader can then detect its restart by a changed process id.

@@ -75,7 +75,9 @@ async fn try_detach(
     }
     match nodes.probe(cluster, node).await {
         Ok(probe) if probe.id.as_ref() == Some(&node.id) => {}
-        Ok(_) | Err(NodeError::Stranger(_)) => return Ok(true),
+        Ok(_) | Err(NodeError::Stranger(_)) => {
+            return Ok(nodes.lift_quarantine(cluster, node).await.is_ok());
+        }
         Err(_) => return Ok(false),
     }
     let rest = nodes.desired(cluster_ref, cluster).await;

@@ -197,6 +197,10 @@ impl Repairer {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-still-kept-master", "{addr} is still kept from its master: it {error}")),
             },
+            Repair::Quarantine(doubt) => match self.nodes.quarantine(&self.cluster_ref, &desired.cluster, node, doubt).await {
+                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
+                Err(error) => RepairResult::Conflict(message!("cluster-cannot-be-made-read-only", "{addr} may be a second master, and cannot be made read-only: it {error}")),
+            },
             Repair::Resync => RepairResult::Resync(self.nodes.door(&desired.cluster).resync(node, &desired.topology).await.map_err(|error| {
                 message!("cluster-could-not-resynchronised", "{addr} could not be resynchronised: it {error}; if that lasts, stop it, empty its data \
                      directory and start it again, with the same `use-rsid-psync` as its master")

@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use portolan_consensus::documents::{LostRace, Stored};
 use portolan_consensus::{Revision, Worker};
 use portolan_engine::NodeId;
@@ -15,8 +16,10 @@ use tokio_util::sync::CancellationToken;
 use super::confirmations::Confirmations;
 use super::decide::{Repair, RoundInputs, decide, watch};
 use super::exit_watchers::ExitWatchers;
+use super::files::FileTracker;
 use super::health::{ProbeHistory, RECHECK};
 use super::holds::ReplicaHolds;
+use super::marker::Marker;
 use super::observe::{Observer, RoundProbes};
 use super::readings::StoredReadings;
 use super::repairs::RepairTasks;
@@ -27,7 +30,7 @@ use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Shard};
 use crate::names::ClusterRef;
-use crate::nodes::Nodes;
+use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
 use crate::restored::{FirstSightings, yielded};
@@ -52,6 +55,8 @@ pub(super) struct Rounds<'a> {
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
     health: ProbeHistory,
+    files: FileTracker,
+    marker: Marker,
     lookout: Lookout,
     holder: ReplicaHolds,
     exit_watchers: ExitWatchers,
@@ -98,6 +103,8 @@ impl<'a> Rounds<'a> {
             ),
             repairs: RepairTasks::new(nodes.clone(), cluster_ref.clone(), holder.clone()),
             hurry_until: Instant::now(),
+            files: FileTracker::new(nodes.clone()),
+            marker: Marker::default(),
             lookout: Lookout::default(),
             sentinels: SentinelWatch::default(),
             what_if: WhatIf::default(),
@@ -118,7 +125,8 @@ impl<'a> Rounds<'a> {
     /// Runs probe rounds until the cluster is deleted or the leader's `term` ends.
     pub(super) async fn run(mut self, term: &CancellationToken, worker: &Worker) {
         let mut readings =
-            StoredReadings::recall(self.store, self.cluster_ref, &mut self.health).await;
+            StoredReadings::recall(self.store, self.cluster_ref, &mut self.health, &mut self.files)
+                .await;
         let mut options = ShardsOptions::clone(&self.nodes.options);
         while !term.is_cancelled() {
             let began = Instant::now();
@@ -133,7 +141,9 @@ impl<'a> Rounds<'a> {
                 Err(error) => worker.failed(error),
             }
             if let Some(stored) = &self.known {
-                readings.update(self.nodes, self.cluster_ref, stored, &self.health).await;
+                readings
+                    .update(self.nodes, self.cluster_ref, stored, &self.health, &self.files)
+                    .await;
             }
             // The probe interval counts from the start of the probe round, so it includes the wait for a node that
             // hangs.
@@ -219,6 +229,12 @@ impl<'a> Rounds<'a> {
         }
         if !masters(&probed.document).eq(&self.masters) {
             self.exit_watchers.watch_new_masters(&probed.document, &self.masters, &self.health);
+            // A full copy that was ordered before a change of master may have come from the old one.
+            let is_changed =
+                |it: &&Shard| it.master().is_some_and(|it| !self.masters.contains(&it.id));
+            for node in probed.document.shards.iter().filter(is_changed).flat_map(|it| &it.nodes) {
+                self.health.forget_resync(&node.id);
+            }
             self.masters = masters(&probed.document).cloned().collect();
         }
         let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
@@ -265,6 +281,7 @@ impl<'a> Rounds<'a> {
         self.nodes.lags.record(self.cluster_ref, &probed.document, &observation.seen, began_ms);
         let mut result = Ok(());
         if plan.cluster != stored.document || !plan.events.is_empty() {
+            self.hold_successors(&stored.document, &plan.cluster, &observation.seen).await;
             match self.commit(&stored, &plan.cluster, &plan.events).await {
                 Ok(after) => stored = after,
                 Err(error) => {
@@ -293,6 +310,11 @@ impl<'a> Rounds<'a> {
         // the writes of a replaced master, which must happen before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs, began).await;
+        if observation.is_settled && stored.document.version == probed.document.version {
+            let (place, probes) =
+                ((self.nodes, self.cluster_ref), (&stored.document, &*observation.seen));
+            self.marker.tend(place, probes, &self.health, &mut self.files);
+        }
         self.known = Some(stored);
         let events = self.health.take_events();
         if !events.is_empty()
@@ -306,6 +328,18 @@ impl<'a> Rounds<'a> {
         // Losing a race with another write to the store is not an error. The next probe round decides again, from the
         // newly stored state.
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
+    }
+
+    /// Holds each Redis or Valkey replica that is about to replace a silent master, and still believes in its link. The
+    /// master's machine may return empty while the failover is being stored.
+    async fn hold_successors(&self, before: &Cluster, after: &Cluster, seen: &[ProbeResult]) {
+        let successors = before.probed(seen).zip(&after.shards).filter_map(|(shard, planned)| {
+            let (node, seen) = shard.node(&planned.master()?.id)?;
+            let is_exposed = seen.as_ref().is_ok_and(|it| it.is_linked && it.lineage.is_some());
+            (is_exposed && has_timed_out(shard.master()?.1)).then_some(node)
+        });
+        // The successor's topology holds it too, so a failure here only leaves it exposed for a moment longer.
+        join_all(Vec::from_iter(successors.map(|node| self.holder.hold(before, node)))).await;
     }
 
     /// Caches the results of a probe round. They are used to answer Sentinel clients and to predict the effect of a
@@ -375,6 +409,7 @@ impl<'a> Rounds<'a> {
             self.health.record_further_miss(id);
         }
         self.health.record_probes(cluster, &seen, is_busy, options, began);
+        self.files.record(cluster, &seen, &self.health).await;
         let down = cluster
             .nodes()
             .zip(&seen)
@@ -422,6 +457,7 @@ impl<'a> Rounds<'a> {
             evidence,
             moving,
             holds,
+            may_quarantine: self.store.is_at_level_5(),
             is_settled: stored.modified == probed.modified,
         };
         Ok(Some((stored, observation)))

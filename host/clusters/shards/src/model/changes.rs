@@ -83,6 +83,7 @@ impl Cluster {
             sentinel_login: None,
             is_watched: false,
             is_restored: false,
+            tag: None,
         }
     }
 

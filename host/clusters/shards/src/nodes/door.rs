@@ -3,6 +3,7 @@
 //!
 //! * **Identity.** The server is probed, and must be the expected node. The command then goes to that process and to no
 //!   other.
+//!   The only exception is the quarantine of a server that may be the node.
 //! * **Authority.** Portolan acts on its own only in a cluster that no [`Rival`] controls. That restriction does not
 //!   apply to an operator's order, or to undoing Portolan's own changes. A cluster that is only watched gets no command
 //!   at all.
@@ -14,13 +15,14 @@ use std::time::Duration;
 
 use portolan_consensus::Consistency;
 use portolan_engine::{
-    ClusterMode, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe,
-    Profile, Pushed, RoleSwitch, SlotRange, StandingConnection, Started, Stopped, TopKeys,
+    ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError,
+    Probe, Profile, Pushed, RoleSwitch, SlotRange, StandingConnection, Started, Stopped, TopKeys,
     Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
 use super::Nodes;
+use super::provenance::Doubt;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, Node, Rival};
@@ -409,6 +411,54 @@ impl Door<'_> {
         values: &BTreeMap<String, String>,
     ) -> Result<(), NodeError> {
         self.commands()?.restore_settings(&self.admit(node, Warrant::Undo).await?, values).await
+    }
+}
+
+/// The commands about a server's identity.
+impl Door<'_> {
+    /// Writes or removes the mark. Like the tag, it changes no role, so Sentinels may be in charge meanwhile.
+    pub(crate) async fn mark_data(
+        self,
+        node: &Node,
+        mark: Option<DataMark>,
+    ) -> Result<(), NodeError> {
+        let (access, _) = self.identify(node).await?;
+        self.commands()?.mark_data(&access, mark).await
+    }
+
+    /// Access to the server at a node's address, if it may be ours and is not in quarantine yet.
+    async fn admit_doubtful(self, node: &Node) -> Result<Option<NodeAccess>, NodeError> {
+        self.check_authority(Warrant::Own)?;
+        let (engine, access) = self.nodes.reach(self.cluster, node)?;
+        let probe = engine.probe(&access).await?;
+        let access = pinned(access, &probe);
+        let error = self.nodes.identified(self.cluster, node, Ok(probe)).await.err();
+        let doubt = error.as_ref().and_then(Doubt::of);
+        Ok(doubt.filter(|it| it.calls_for_quarantine()).map(|_| access))
+    }
+
+    pub(super) async fn pause_doubtful(self, node: &Node, time: Duration) -> Result<(), NodeError> {
+        match self.admit_doubtful(node).await? {
+            Some(access) => self.commands()?.pause(&access, time).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn quarantine(self, node: &Node) -> Result<(), NodeError> {
+        match self.admit_doubtful(node).await? {
+            Some(access) => self.commands()?.quarantine(&access, true).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the quarantine that `probe` shows.
+    pub(super) async fn lift_quarantine(self, node: &Node, probe: &Probe) -> Result<(), NodeError> {
+        let (_, access) = self.nodes.reach(self.cluster, node)?;
+        self.commands()?.quarantine(&pinned(access, probe), false).await
+    }
+
+    pub(crate) async fn save_settings(self, node: &Node) -> Result<(), NodeError> {
+        self.commands()?.save_settings(&self.admit(node, Warrant::Ordered).await?).await
     }
 }
 

@@ -5,7 +5,8 @@ use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, check_iden
 use portolan_types::{Message, message};
 
 use super::Nodes;
-use crate::model::{Cluster, Node, Shard};
+use super::provenance::may_be_in_doubt;
+use crate::model::{Cluster, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// Checks that the probed server is really `node`. Returns an error if it has another node's id, or if Portolan has
@@ -47,12 +48,8 @@ impl Nodes {
         if cluster.is_watched && !cluster.mode.is_sharded() {
             return as_if_tagged(cluster, node, seen?).await;
         }
-        let mut announced = cluster.shards.iter().filter_map(Shard::announced_master);
-        if !cluster.mode.is_sharded() && announced.any(|it| it.id == node.id) {
-            self.known_processes.note_announced(&node.id);
-        }
         let mut probe = check_id(cluster, node, seen)?;
-        if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {
+        if may_be_in_doubt(cluster, node, &probe) && self.store.is_at_level_4() {
             Box::pin(self.check_provenance(cluster, node, &probe)).await?;
         }
         self.known_processes.remember(&node.id, &probe);

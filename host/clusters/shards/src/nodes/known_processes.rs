@@ -18,11 +18,12 @@ struct KnownProcess {
     reading: Option<DataReading>,
     /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
-    /// The id of a process at the node's address that was found to be a foreign server, because its data does not match
-    /// the shard's.
+    /// The id of a process at the node's address whose Kvrocks log was found to differ from the shard's.
     refuted: Option<String>,
-    /// The time of the last probe at which this node was the master that clients were sent to.
-    announced_at: Option<Instant>,
+    /// The id of a process that was found to have started from other files than the node had written.
+    restored: Option<String>,
+    /// When the node last answered.
+    answered_at: Option<Instant>,
     used_at: Instant,
 }
 
@@ -33,6 +34,7 @@ pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
 impl KnownProcesses {
     pub(super) fn remember(&self, id: &NodeId, probe: &Probe) {
         self.with(id, |known| {
+            known.answered_at = Some(Instant::now());
             if known.reading.replace(probe.into()).is_none_or(|it| it.process != probe.process) {
                 known.first_history = probe.lineage.as_ref().map(|it| it.id.clone());
             }
@@ -53,12 +55,16 @@ impl KnownProcesses {
         self.with(id, |known| known.reading.clone())
     }
 
-    pub(super) fn note_announced(&self, id: &NodeId) {
-        self.with(id, |known| known.announced_at = Some(Instant::now()));
+    pub(super) fn since_answer(&self, id: &NodeId) -> Option<Duration> {
+        self.with(id, |known| Some(known.answered_at?.elapsed()))
     }
 
-    pub(super) fn was_announced_within(&self, id: &NodeId, time: Duration) -> bool {
-        self.with(id, |known| known.announced_at.is_some_and(|at| at.elapsed() < time))
+    pub(super) fn note_restored(&self, id: &NodeId, probe: &Probe) {
+        self.with(id, |known| known.restored = probe.process.clone());
+    }
+
+    pub(super) fn was_restored(&self, id: &NodeId, probe: &Probe) -> bool {
+        self.with(id, |known| known.restored.is_some() && known.restored == probe.process)
     }
 
     pub(super) fn refute(&self, id: &NodeId, probe: &Probe) {
@@ -76,7 +82,8 @@ impl KnownProcesses {
             reading: None,
             first_history: None,
             refuted: None,
-            announced_at: None,
+            restored: None,
+            answered_at: None,
             used_at,
         });
         known.used_at = used_at;

@@ -34,7 +34,7 @@ impl Copies<'_> {
     /// Rates the risk of letting a replica connect to its master. The replica may hold the only copy of some data, and
     /// could lose it.
     pub(super) async fn danger_to(self, node: &Node, replica: &Probe) -> Danger {
-        if replica.is_linked || is_empty(replica) {
+        if replica.is_linked || replica.is_empty() {
             return Danger::None;
         }
         match &self.shard.shard.loss {
@@ -63,7 +63,7 @@ impl Copies<'_> {
         let has_lost = match &self.shard.shard.loss {
             Some(loss) if loss.is_keeper_given_up() => false,
             Some(loss) if !loss.is_accepted => true,
-            _ => is_empty(master),
+            _ => master.is_empty(),
         };
         let mut worst = Danger::None;
         for (node, seen) in Vec::from_iter(self.shard.replicas()) {
@@ -97,10 +97,15 @@ impl Copies<'_> {
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }
-            Some((now, _)) => {
+            Some((lineage, _)) => {
                 let since_start = nodes.in_time(cluster, engine.since_start(&access)).await.ok();
-                let restarted =
-                    Restarted { now, known: known.as_ref(), since_start, has_migrated: false };
+                let restarted = Restarted {
+                    now: lineage,
+                    sequence: now.sequence,
+                    known: known.as_ref(),
+                    since_start,
+                    has_migrated: false,
+                };
                 Ok(restarted.lacks(replica, None).is_some())
             }
             None if replica.sequence > now.sequence => Ok(true),
@@ -113,10 +118,4 @@ impl Copies<'_> {
             }
         }
     }
-}
-
-/// Whether a node has no data. A Kvrocks node with sequence number 1 counts as empty, because Kvrocks may write one log
-/// entry of its own when it starts.
-fn is_empty(probe: &Probe) -> bool {
-    probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0)
 }

@@ -37,11 +37,34 @@ impl Nodes {
     ) -> Result<(), ShardsError> {
         self.await_takeover_from(node, &rest.cluster).await?;
         let gone = async {
+            if self.lift_quarantine(&rest.cluster, node).await? {
+                return Ok(());
+            }
             self.lift_stored_restraints(&rest.cluster, node).await?;
             self.door(&rest.cluster).detach(node, &rest.topology).await?;
-            self.restore_originals(&rest.cluster, node, &[]).await
+            self.restore_originals(&rest.cluster, node, &[]).await?;
+            match self.remove_mark(&rest.cluster, node).await {
+                // A server that takes no writes, for example on a full disk, can leave all the same.
+                Err(NodeError::Refused(reason)) => {
+                    tracing::warn!(addr = %node.addr, %reason, "a removed node keeps the mark in its data");
+                    Ok(())
+                }
+                removed => removed,
+            }
         };
         gone.await.map_err(ShardsError::node(&node.addr))
+    }
+
+    /// Removes the mark from the data of a master, and so from that of its replicas.
+    pub(super) async fn remove_mark(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(), NodeError> {
+        match cluster.tag {
+            Some(_) => self.door(cluster).mark_data(node, None).await,
+            None => Ok(()),
+        }
     }
 
     /// Fails while the successor of a removed Kvrocks master still replicates from that master. During that time, any

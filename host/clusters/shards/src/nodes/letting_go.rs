@@ -2,7 +2,7 @@
 //! when the last member stops.
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role, Topology};
+use portolan_engine::{ClusterState, EngineKind, MARK_LIBRARY, NodeError, Probe, Role, Topology};
 use portolan_types::{Message, message};
 
 use super::last_copy::{Copies, Danger};
@@ -169,6 +169,15 @@ impl Nodes {
                 let _ = self.door(shard.cluster).resume(node).await;
                 Err(NodeError::Loading)
             }
+            Err(NodeError::Stranger(_)) => {
+                let text = message!(
+                    "cluster-left-writable-again",
+                    "{addr} was read-only, and takes writes again with its own data; keep the clients of the master away from it",
+                    addr = node.addr
+                );
+                let lifted = self.lift_quarantine(shard.cluster, node).await;
+                lifted.map(|was_read_only| Vec::from_iter(was_read_only.then_some(text)))
+            }
             Err(error) => Err(error.clone()),
         };
         match released {
@@ -238,13 +247,23 @@ impl Nodes {
             door.reset(node).await?;
         }
         self.restore_originals(cluster, node, &[]).await?;
+        let mut remains = vec![];
+        if probe.role == Role::Master
+            && let Err(error) = self.remove_mark(cluster, node).await
+        {
+            remains.push(message!(
+                "cluster-left-marked",
+                "{addr} keeps the function library `{MARK_LIBRARY}`, because it {error}; run `{command}` later"
+            ));
+        }
         let withholds = message!(
             "cluster-left-withholding",
             "{addr} still sends no full copy, because a replica may have data that it has lost; compare them, and then run \
              `{command}`"
         );
-        let half_moved = self.half_moved(cluster, node).await;
-        Ok(remaining.is_withholding.then_some(withholds).into_iter().chain(half_moved).collect())
+        remains.extend(remaining.is_withholding.then_some(withholds));
+        remains.extend(self.half_moved(cluster, node).await);
+        Ok(remains)
     }
 
     /// Names the slots that a migration has left MIGRATING or IMPORTING at a master.

@@ -35,6 +35,9 @@ pub struct PushReport {
     /// Warnings about settings of new nodes that risk data loss, or in which a new master differs from the old one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
+    /// Advice that calls for no action in most setups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Message>,
 }
 
 /// A node that did not get the topology.

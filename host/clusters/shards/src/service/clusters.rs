@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::join_all;
 use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{
-    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeId, NodeTls, Role, TlsSettings, Topology,
+    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Release, Role,
+    SetTag, TlsSettings, Topology, unwritable_file,
 };
 use portolan_types::{Message, message, now_ms};
 use zeroize::Zeroizing;
@@ -146,17 +148,55 @@ impl Provisioner {
             nodes = spread(nodes, per_shard);
         }
         let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
+        if mode.is_sharded() && kind.uses_gossip() {
+            self.check_releases(&cluster).await?;
+        }
         if !mode.is_sharded() {
+            let first = &cluster.shards[0].nodes[0];
+            cluster.tag = self.store.is_at_level_5().then(|| SetTag::of(&first.id));
             // Keep readers away from the future replicas: until they get the topology, each is a standalone master.
             for replica in &mut cluster.shards[0].nodes[1..] {
                 replica.outage = Some(Outage::Behind);
             }
         }
         self.store_new(&cluster_ref, &cluster).await?;
-        let nodes = cluster.nodes().map(|(_, node)| node).collect();
-        let mut warnings = self.nodes.warnings(&cluster, nodes).await;
-        warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
-        Ok(PushReport { warnings, ..self.nodes.push_to_all(&cluster_ref, &cluster, false).await })
+        let blockers = self.rehearse_new(&cluster_ref, &cluster).await;
+        // The mark comes before the replicas do, so that their first copy has it.
+        self.nodes.mark_first(&cluster).await;
+        let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+        Ok(PushReport {
+            warnings: [self.first_warnings(&cluster).await, blockers].concat(),
+            ..push
+        })
+    }
+
+    /// The warnings about the servers of a cluster that has just been created, imported or taken over.
+    pub(super) async fn first_warnings(&self, cluster: &Cluster) -> Vec<Message> {
+        let nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));
+        let saved = nodes.iter().filter(|_| !cluster.mode.is_sharded()).map(|node| async {
+            let saved = self.nodes.in_time(cluster, self.nodes.door(cluster).save_settings(node));
+            matches!(saved.await, Err(NodeError::Refused(_))).then(|| (*node, unwritable_file()))
+        });
+        let unsaved = join_all(Vec::from_iter(saved)).await.into_iter().flatten().collect();
+        self.nodes.warnings_with(cluster, nodes, unsaved).await
+    }
+
+    /// Fails if a server cannot be given slots, which needs `CLUSTER ADDSLOTSRANGE`.
+    async fn check_releases(&self, cluster: &Cluster) -> Result<(), ShardsError> {
+        let seen = join_all(cluster.nodes().map(|(_, node)| self.nodes.ask(cluster, node))).await;
+        for ((_, node), seen) in cluster.nodes().zip(seen) {
+            if let Some(release) =
+                seen.ok().and_then(|it| it.release).filter(|it| Release::is_before_7(*it))
+            {
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-create-needs-redis-7",
+                    "node {addr} runs {release}, and a new cluster needs Redis 7.0 or later: upgrade it, or create a \
+                     replica set",
+                    addr = node.addr
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Makes a failover dry run in a cluster that was just stored, and returns a warning for each failure.

@@ -382,9 +382,17 @@ impl Failover<'_> {
             taken =
                 taken_since_start(self.index, self.master, since_start.map_or(0, |it| it.writes));
         }
+        let process = match is_down {
+            true => None,
+            false => nodes.ask(self.cluster, self.master).await.ok().and_then(|it| it.process),
+        };
         let after = self.commit(|cluster| {
             let loss = cluster.shards[self.index].loss.as_ref();
             let was_restarted = loss.is_some_and(|loss| loss.kept_by.is_some());
+            if loss.is_some_and(|it| it.is_restore) && process.is_some() {
+                // Failing over is the operator's consent to overwriting the restored data.
+                cluster.change_node(&self.master.id, |it| it.adopted.clone_from(&process));
+            }
             if was_restarted || taken.is_some() {
                 cluster.doubt_history(&self.master.id, 0, store.is_upgraded());
             } else if cluster.uses_gossip() && store.is_upgraded() {

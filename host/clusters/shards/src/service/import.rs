@@ -11,7 +11,7 @@ use portolan_types::{Joined as _, Message, message};
 use super::clusters::shards_of;
 use super::host_names::keep_names;
 use super::inventory::sentinels_warning;
-use super::replica_sets::carry_over;
+use super::replica_sets::{carry_over, tag_advice};
 use super::{NewNodes, Provisioner, PushReport, SentinelSource, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::model::Cluster;
@@ -55,6 +55,7 @@ impl Provisioner {
             ClusterMode::ReplicaSet => {
                 // Sending the topology also stores each node's id on its server, to recognise that server later.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+                self.nodes.mark_first(&cluster).await;
                 let seen = self.nodes.probe_all(&cluster).await;
                 // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
                 // The leader checks this shortly afterwards.
@@ -63,11 +64,11 @@ impl Provisioner {
                 (push, sentinels_warning(are_several, &seen))
             }
         };
-        let nodes = cluster.nodes().map(|(_, node)| node).collect();
-        push.warnings = self.nodes.warnings(&cluster, nodes).await;
+        push.warnings = self.first_warnings(&cluster).await;
         push.warnings.extend(sentinels);
         push.warnings.extend(notes);
         push.warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
+        push.notes.extend(tag_advice(&cluster));
         Ok(push)
     }
 

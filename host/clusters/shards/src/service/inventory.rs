@@ -2,10 +2,10 @@
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
-use portolan_engine::SlotSet;
+use portolan_engine::{Role, SlotSet};
 use portolan_types::{Message, message};
 
-use super::replica_sets::unknown_replicas_warning;
+use super::replica_sets::unknown_replica;
 use super::{parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::keys;
@@ -97,7 +97,12 @@ impl Inventory {
             true => Some(Rival::Incumbent.objection()),
             false => sentinels_warning(cluster.is_left_to_sentinels, &seen),
         });
-        view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
+        if let Some(text) = unknown_replica(cluster_ref, cluster, &seen).await
+            && let Some(master) = view.shards[0].nodes.iter_mut().find(|it| it.role == Role::Master)
+        {
+            view.warnings.push(message!("{addr} {text}", addr = master.addr));
+            master.failover_blockers.push(text);
+        }
     }
 
     /// Adds the half-moved slots that no migration is going to finish by itself.

@@ -12,7 +12,7 @@ use super::{NewNodes, Provisioner, PushReport};
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
 use crate::keys;
-use crate::model::{Cluster, NewNode, Node, Shard};
+use crate::model::{Cluster, NewNode, Node, Outage, Shard};
 use crate::names::ClusterRef;
 
 impl Provisioner {
@@ -180,7 +180,15 @@ impl Provisioner {
                  remove the old one"
             )));
         }
-        self.change(namespace, name, |cluster| cluster.readdress(&id, addr.clone())).await
+        let pushed =
+            self.change(namespace, name, |cluster| cluster.readdress(&id, addr.clone())).await?;
+        if node.addr != addr && node.outage == Some(Outage::Stranger) {
+            let lifted = self.nodes.lift_quarantine(&cluster, node).await;
+            if let Err(error) = lifted {
+                tracing::warn!(addr = %node.addr, %error, "the server at a former address may stay read-only");
+            }
+        }
+        Ok(pushed)
     }
 
     /// Changes a cluster and the addresses that are reserved for it. Then sends the topology to its nodes, and detaches

@@ -3,12 +3,15 @@
 use futures_util::future::join_all;
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
-use portolan_engine::{ClusterState, EngineKind, Role, check_identity, replaced_settings};
+use portolan_engine::{
+    ClusterState, EngineKind, MARK_LIBRARY, Role, check_identity, replaced_settings,
+};
 use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::replica_sets::tag_advice;
 use super::{Provisioner, PushReport};
 use crate::control::Readings;
 use crate::error::ShardsError;
@@ -27,6 +30,9 @@ pub struct TakeoverPreview {
     pub changes: Vec<Message>,
     /// Why Portolan cannot start managing the watch-only cluster at present.
     pub obstacles: Vec<Message>,
+    /// What the servers cannot guarantee, even while Portolan manages them.
+    #[serde(default)]
+    pub warnings: Vec<Message>,
 }
 
 impl Provisioner {
@@ -41,7 +47,9 @@ impl Provisioner {
             true => obstacles(&cluster, &self.nodes.probe_all(&cluster).await),
             false => vec![],
         };
+        let nodes = cluster.nodes().map(|(_, node)| node).collect();
         Ok(TakeoverPreview {
+            warnings: self.nodes.warnings(&cluster, nodes).await,
             mode: Mode::of(cluster.is_watched),
             changes: changes(&cluster),
             obstacles,
@@ -122,6 +130,9 @@ impl Provisioner {
         });
         let managed = managed.await?;
         let mut push = self.nodes.push_to_all(cluster_ref, &managed, false).await;
+        self.nodes.mark_first(&managed).await;
+        push.warnings.extend(self.first_warnings(&managed).await);
+        push.notes.extend(tag_advice(&managed));
         push.warnings.extend(managed.rival().map(Rival::objection));
         push.warnings.extend(self.rehearse_new(cluster_ref, &managed).await);
         Ok(push)
@@ -242,6 +253,19 @@ fn changes(cluster: &Cluster) -> Vec<Message> {
     let file = is_set.then(|| {
         message!("cluster-preview-rewrite", "Each node rewrites its configuration file. Redis and Valkey then add a line `user default`, which stays.")
     });
+    let mark = (is_set && cluster.settings.mark_data != Some(false)).then(|| {
+        message!(
+            "cluster-preview-mark",
+            "Where the servers' files could not prove whose they are, the data gets the function library `{MARK_LIBRARY}` until \
+             Portolan leaves. `portolan cluster set --mark-data false` declines that."
+        )
+    });
+    let quarantine = is_set.then(|| {
+        message!(
+            "cluster-preview-quarantine",
+            "A restored or unknown server at a replica's address is made read-only, and keeps its data until you decide."
+        )
+    });
     let roles = message!(
         "cluster-preview-roles",
         "A master that fails is replaced and fenced, and a node that leaves its role gets it back."
@@ -273,7 +297,10 @@ fn changes(cluster: &Cluster) -> Vec<Message> {
     settings
         .into_iter()
         .chain(file)
+        .chain(mark)
+        .chain(tag_advice(cluster))
         .chain([roles, restraints])
+        .chain(quarantine)
         .chain(copies)
         .chain(balancing)
         .collect()

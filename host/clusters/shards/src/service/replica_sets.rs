@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{
     ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, NodeTls, Probe, Role,
-    SlotSet, WatchedMaster, tagged_anew, watched_by_sentinel,
+    SetTag, SlotSet, WatchedMaster, tag_line, tagged_anew, watched_by_sentinel,
 };
 use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
@@ -86,7 +86,8 @@ pub(super) fn carry_over(
     let mut notes = vec![];
     let interval_ms = options.probe_interval().as_millis();
     if let Some(down_after_ms) = watched.down_after.map(|it| it.as_millis()) {
-        let probes = u32::try_from(down_after_ms.div_ceil(interval_ms))
+        // The first missed probe may begin at the very moment at which the master stalls.
+        let probes = u32::try_from(down_after_ms.div_ceil(interval_ms) + 1)
             .unwrap_or(u32::MAX)
             .clamp(1, MAX_FAILOVER_AFTER);
         settings.failover_after = Some(probes);
@@ -107,8 +108,19 @@ pub(super) fn carry_over(
     notes
 }
 
-/// The warning for servers that replicate from the master of a replica set but are not among its stored nodes.
-pub(super) async fn unknown_replicas_warning(
+/// Tells the operator the line by which a server with a generated configuration belongs to a replica set.
+pub(super) fn tag_advice(cluster: &Cluster) -> Option<Message> {
+    Some(message!(
+        "cluster-line-for-generated-configuration",
+        "If the servers' configuration is generated at each start, add the line `{line}`, by which Portolan recognises \
+         them.",
+        line = tag_line(cluster.engine, cluster.tag?)
+    ))
+}
+
+/// Why a failover would strand a server that replicates from the master of a replica set but is not among its stored
+/// nodes, as the end of a sentence about the master.
+pub(super) async fn unknown_replica(
     cluster_ref: &ClusterRef,
     cluster: &Cluster,
     seen: &[ProbeResult],
@@ -138,8 +150,8 @@ pub(super) async fn unknown_replicas_warning(
     let addr = unknown.first()?;
     Some(message!(
         "cluster-follows-master-no-node-here",
-        "{addr} follows the master and is no node here, so it would not follow the next one: add it with `portolan node add \
-         {cluster_ref} 0 {addr}`"
+        "is followed by {addr}, which is no node here and would not follow the next master: detach it, or add it with \
+         `portolan node add {cluster_ref} 0 {addr}`"
     ))
 }
 
@@ -203,16 +215,22 @@ impl Inspector {
                 // On a TLS error, leave the node out of the import instead of failing. The address may just be the
                 // wrong port: Kvrocks announces its plaintext port even if it replicates over TLS.
                 Err(error @ (NodeError::Unreachable(_) | NodeError::Tls(_))) => {
-                    unreached.push(message!(
-                        "cluster-left-out-because",
-                        "{addr} is left out, because it {error}"
-                    ));
+                    let is_announced = found.iter().any(|(_, it)| it.replicas.contains(&addr));
+                    unreached.push(match is_announced && error.is_absence() {
+                        true => message!(
+                            "cluster-left-out-behind-nat",
+                            "{addr} is left out, because it {error}; behind NAT, set `replica-announce-ip` and \
+                             `replica-announce-port` there"
+                        ),
+                        false => message!("cluster-left-out-because", "{addr} is left out, because it {error}"),
+                    });
                 }
                 Err(error) => return Err(ShardsError::node(&addr)(error)),
             }
         }
         found.sort_by_key(|(_, probe)| probe.role != Role::Master);
         check_one_master(&found, &unreached).await?;
+        let configured = found.iter().find_map(|(_, probe)| probe.set_tag);
         let mut shard = Shard { slots: SlotSet::all(), ..Shard::default() };
         for (addr, probe) in found {
             self.check_free(&keys::address(&addr), &addr).await?;
@@ -222,8 +240,10 @@ impl Inspector {
             }
             shard.nodes.push(Node::new(self.new_node(from, id, addr, &probe)?, probe.role));
         }
+        let tag = configured.or(shard.master().map(|it| SetTag::of(&it.id)));
+        let tag = tag.filter(|_| self.store.is_at_level_5());
         Ok((
-            Cluster { mode: ClusterMode::ReplicaSet, ..Cluster::of(kind, 1, vec![shard]) },
+            Cluster { mode: ClusterMode::ReplicaSet, tag, ..Cluster::of(kind, 1, vec![shard]) },
             unreached,
         ))
     }
@@ -321,12 +341,23 @@ async fn check_one_master(
         )));
     };
     for (addr, probe) in replicas {
-        if !follows(probe, master).await {
-            return Err(ShardsError::Conflict(message!(
-                "cluster-not-direct-replica-master-make",
-                "{addr} is not a direct replica of the master {master}: make it one with REPLICAOF before you import them"
-            )));
+        if follows(probe, master).await {
+            continue;
         }
+        // A server that is listed as a replica and follows nobody there is not the one that has announced this address.
+        for (lister, _) in found.iter().filter(|(_, it)| it.replicas.contains(addr)) {
+            if !follows(probe, lister).await {
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-replica-announces-other-address",
+                    "a replica of {lister} announces the address {addr}, at which another server answers: behind NAT, set \
+                     `replica-announce-ip` and `replica-announce-port` on each node to the address at which others reach it"
+                )));
+            }
+        }
+        return Err(ShardsError::Conflict(message!(
+            "cluster-not-direct-replica-master-make",
+            "{addr} is not a direct replica of the master {master}: make it one with REPLICAOF before you import them"
+        )));
     }
     Ok(())
 }

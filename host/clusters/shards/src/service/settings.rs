@@ -6,7 +6,6 @@ use portolan_types::message;
 
 use super::{Inspector, Provisioner};
 use crate::error::ShardsError;
-use crate::model::Node;
 use crate::model::{Cluster, ShardTraits};
 use crate::nodes::Nodes;
 use crate::options::{ClusterSettings, ShardsOptions};
@@ -51,6 +50,18 @@ impl Configurator {
                 "min_replicas_to_write",
                 message!("cluster-only-redis-valkey", "this is only for Redis and Valkey"),
             ));
+        }
+        if settings.mark_data.is_some() && mode.is_sharded() {
+            return Err(ShardsError::invalid(
+                "mark_data",
+                message!("cluster-only-replica-sets", "this is only for replica sets"),
+            ));
+        }
+        if settings.mark_data.is_some() && !self.store.is_at_level_5() {
+            return Err(ShardsError::Conflict(message!(
+                "cluster-mark-data-needs-all-members",
+                "`mark_data` needs all members to be upgraded"
+            )));
         }
         if !settings.accepted_differences.is_empty()
             && !self.store.group.supports(Feature::Evidence)
@@ -115,34 +126,6 @@ impl Configurator {
             cluster.find_node(node)?.1.placement.check()
         });
         Ok(placed.await?.find_node(node)?.1.placement.clone())
-    }
-
-    /// Accepts the server that answers at a node's address as that node, although the origin of its data is unknown. If
-    /// the node is a replica, that data is then overwritten. `node` is an id or an address.
-    pub async fn adopt_node(
-        &self,
-        namespace: &str,
-        name: &str,
-        node: &str,
-    ) -> Result<(), ShardsError> {
-        let cluster = self.store.find(namespace, name).await?.1.document;
-        let (_, node) = cluster.find_node(node)?;
-        let failed = || ShardsError::node(&node.addr);
-        if !self.store.is_at_level_4() {
-            // Some members still run an older release, so do not store the operator's approval of this server. It is
-            // not needed: those members accept any server at the node's address, whatever its data.
-            return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
-        }
-        let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;
-        // The operator cannot accept a server as this node if it has the id, the identity tag or the data directory of
-        // another node.
-        let adopted = Node { adopted: process.clone(), ..node.clone() };
-        self.nodes.probe(&cluster, &adopted).await.map_err(failed())?;
-        let noted = self.note(namespace, name, |cluster| {
-            cluster.change_node(&node.id, |node| node.adopted.clone_from(&process));
-            Ok(())
-        });
-        noted.await.map(drop)
     }
 
     /// Accepts that a shard has lost writes. The loss is no longer listed as an open problem, and the replicas copy the

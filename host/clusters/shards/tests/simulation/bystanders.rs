@@ -82,8 +82,11 @@ fn run(seed: u64, defect: Option<Defect>) -> Option<String> {
     simulate(async {
         let mut random = StdRng::seed_from_u64(seed);
         let stage = Arc::new(Stage::new(random.random(), ""));
-        let settings =
-            TwinSettings { can_pause: random.random(), compares_histories: random.random() };
+        let settings = TwinSettings {
+            can_pause: random.random(),
+            compares_histories: random.random(),
+            ..TwinSettings::default()
+        };
         Driver { stage: stage.clone(), random, settings, defect }.run().await;
         if from_environment("PORTOLAN_SEED").is_some() {
             println!("{settings:?}\n{}", stage.trace.lines.lock().join("\n"));

@@ -70,13 +70,15 @@ impl Driver {
     fn new(seed: u64, defect: Option<Defect>) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let password = ["", "a password"][usize::from(random.random_ratio(1, 4))];
+        let kind = [EngineKind::Kvrocks, EngineKind::Redis][usize::from(seed % 10 == 9)];
         Self {
             stage: Arc::new(Stage::new(random.random(), password)),
             defect,
-            kind: [EngineKind::Kvrocks, EngineKind::Redis][usize::from(seed % 10 == 9)],
+            kind,
             settings: TwinSettings {
                 can_pause: random.random_ratio(1, 3),
                 compares_histories: random.random(),
+                keeps_migrated_slots: kind == EngineKind::Redis,
             },
             most_lag_ms: [0, 10, 400][random.random_range(0..3)],
             faults: vec![],

@@ -23,7 +23,11 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Sets up shards with one node at each of [`SITES`], a leader and a writing client. Returns the nodes in that order.
 async fn begin(seed: u64, shards: u64) -> (Arc<Stage>, Vec<NodeAddr>) {
     let stage = Arc::new(Stage::new(seed, ""));
-    let settings = TwinSettings { can_pause: seed & 1 == 0, compares_histories: seed & 2 == 0 };
+    let settings = TwinSettings {
+        can_pause: seed & 1 == 0,
+        compares_histories: seed & 2 == 0,
+        ..TwinSettings::default()
+    };
     let addrs: Vec<_> = (0..shards * 4).map(|_| stage.twin.start_with("", settings).addr).collect();
     let mut nodes = stage.new_nodes(&addrs);
     for (addr, site) in addrs.iter().zip(SITES.into_iter().cycle()) {

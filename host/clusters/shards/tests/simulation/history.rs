@@ -227,7 +227,8 @@ impl Surroundings for History {
     }
 
     fn supports(&self, feature: Feature) -> bool {
-        feature != Feature::NodeIdentity || !self.lacks_identity.load(Ordering::Relaxed)
+        ![Feature::NodeIdentity, Feature::DataProof].contains(&feature)
+            || !self.lacks_identity.load(Ordering::Relaxed)
     }
 }
 

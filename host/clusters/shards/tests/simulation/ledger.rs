@@ -102,6 +102,11 @@ impl Ledger {
             let shard = cluster.shards[index].id;
             self.shards.insert(node.addr.clone(), shard);
         }
+        // A node that an operator has removed can no longer save a write, or tell how many are lost.
+        let is_removed = |addr: &&NodeAddr| cluster.nodes().all(|(_, it)| it.addr != **addr);
+        for removed in Vec::from_iter(self.shards.keys().filter(is_removed).cloned()) {
+            self.died(cluster, &removed);
+        }
     }
 
     /// Records a write that the node `by` has acknowledged. The value of a write equals its key.
@@ -151,6 +156,10 @@ impl Ledger {
     /// must have all of its writes.
     pub(crate) fn handed_over(&self, shard: &Shard, from: &NodeAddr) {
         let to = &shard.master().unwrap().addr;
+        if !self.twin.is_alive(to) {
+            // The successor has died since its last probe. The old master still has the writes, and they stay owed.
+            return;
+        }
         let writes = self.writes.iter().filter(|it| shard.slots.contains(it.slot));
         let left = writes.filter(|it| !it.is_at(&self.twin, to) && it.is_at(&self.twin, from));
         let what = format!("{from} has handed over to {to} without");

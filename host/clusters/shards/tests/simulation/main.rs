@@ -76,11 +76,52 @@ fn rare_orders_of_faults_lose_no_write_unreported() {
     }
 }
 
+/// Whether a trace has lines with these words, in this order.
+fn tells(trace: &[String], story: &[&str]) -> bool {
+    let mut lines = trace.iter();
+    story.iter().all(|words| lines.any(|line| line.contains(words)))
+}
+
 #[test]
-fn a_restart_before_the_first_probe_is_noticed() {
-    let is_noticed =
-        |line: &String| line.contains("10.0.0.4:6666, the master of shard 1, was restarted");
-    assert!(run(5_121, None).trace.iter().any(is_noticed));
+fn seeds_that_have_failed_still_play_their_story_and_pass() {
+    let removed_witness = [
+        "DeleteNode(0, NodeAddr(\"10.0.0.3",
+        "10.0.0.1:6666 restarts without all",
+        "10.0.0.3:6666 was removed",
+    ];
+    let stale_copy = [
+        "10.0.0.2:6666 has up to 3 writes",
+        "10.0.0.2:6666 applies version 12",
+        "10.0.0.2:6666 was resynchronised",
+    ];
+    let copy_before_failover = [
+        "10.0.0.5:6666 applies version 10: Slave at 100",
+        "10.0.0.6:6666: Killed",
+        "10.0.0.4:6666 takes over",
+    ];
+    for (seed, story) in [(7_344, removed_witness), (26, stale_copy), (3_206, copy_before_failover)]
+    {
+        let outcome = run(seed, None);
+        assert!(tells(&outcome.trace, &story), "{seed} no longer plays {story:?}");
+        assert_eq!(outcome.failure, None, "{seed}");
+    }
+    for seed in [2_262, 4_068, 5_460] {
+        assert_eq!(run(seed, None).failure, None, "{seed}");
+    }
+}
+
+/// The manual names this limit: a replica can copy a restarted master that the leader has not probed yet. The restart is
+/// reported, but its loss cannot be counted.
+#[test]
+fn a_restart_before_the_first_probe_is_noticed_but_not_counted() {
+    let outcome = run(5_121, None);
+    let story = [
+        "10.0.0.4:6666 restarts without all its data",
+        "10.0.0.4:6666, the master of shard 1, was restarted",
+    ];
+    assert!(tells(&outcome.trace, &story));
+    let failure = outcome.failure.unwrap();
+    assert!(failure.starts_with("no event counts the loss of 10 writes"), "{failure}");
 }
 
 #[test]

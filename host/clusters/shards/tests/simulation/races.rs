@@ -57,6 +57,9 @@ async fn a_source_replaced_as_it_sends_its_last_key_ends_up_equal_to_its_master(
         }
 
         stage.elect(Duration::ZERO);
+        while !stage.history.events.lock().iter().any(|it| it.0 == EventKind::MigrationStarted) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         tokio::time::sleep(Duration::from_millis(ms)).await;
         let _ = fail_over(&stage, 0, 0, true).await;
         tokio::time::sleep(Duration::from_secs(20)).await;

@@ -8,9 +8,8 @@
 //!   of the leader.
 //! * `sentinels`: Portolan follows Sentinels that have a quorum, and ignores a single leftover one.
 //!
-//! The module `clients` writes all the time, and every run ends with the checks in `recovery` and `audit`. The same
-//! seed gives exactly the same faults. The controller may still act differently, because the nodes' identity tags and
-//! Tokio's `select!` are random.
+//! The module `clients` writes all the time, and every run ends with the checks in `recovery` and `audit`. A seed
+//! replays exactly.
 
 mod audit;
 mod clients;
@@ -18,8 +17,10 @@ mod faults;
 mod handover;
 mod journal;
 mod layout;
+mod ledger;
 mod patience;
 mod recovery;
+mod restores;
 mod sentinels;
 mod stage;
 mod strangers;
@@ -158,6 +159,19 @@ fn rare_orders_of_faults_do_no_harm() {
         (Release::Valkey9, 1_774, "a replaced master goes on, and then restarts"),
     ] {
         assert_eq!(run(release, seed, None).failure, None, "{seed}: {what}");
+    }
+}
+
+#[test]
+fn a_seed_replays_exactly() {
+    for seed in 0..5 {
+        let [first, second] = [(); 2].map(|()| run(Release::Redis7, seed, None).trace);
+        assert_eq!(
+            first.iter().zip(&second).find(|(one, other)| one != other),
+            None,
+            "seed {seed}"
+        );
+        assert_eq!(first.len(), second.len(), "seed {seed}");
     }
 }
 

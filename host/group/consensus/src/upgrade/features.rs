@@ -149,6 +149,9 @@ pub enum Feature {
     /// Allows storing the steps of a slot migration, its measured size, its rate limit and its plan. Also allows the
     /// risks of a migration that an operator has accepted.
     MigrationSteps,
+    /// Allows storing a replica set's tag, what the files of database nodes hold, and that a master was restored. Also
+    /// allows marking a replica set's data, and the quarantine of a server.
+    DataProof,
 }
 
 impl Feature {
@@ -186,7 +189,7 @@ impl Feature {
             | Self::Watching
             | Self::Effects
             | Self::Attachments => 4,
-            Self::MigrationSteps => 5,
+            Self::MigrationSteps | Self::DataProof => 5,
         }
     }
 }

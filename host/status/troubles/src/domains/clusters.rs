@@ -123,6 +123,18 @@ fn drained(cluster: &str, node: &NodeView) -> (TroubleKind, Message) {
 
 fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)> {
     let loss = shard.loss.as_ref()?;
+    let master = shard.nodes.iter().find(|it| it.role == Role::Master);
+    if let Some((master, replica)) = master.zip(loss.kept_by.as_ref()).filter(|_| loss.is_restore) {
+        let text = message!(
+            "status-restore-awaits-consent",
+            "shard {index} has two sets of data: {reason}. To keep the master's and overwrite its replicas, run \
+             `portolan node adopt {cluster} {addr} --keep-data`. To go back to that of {replica} and overwrite the master, run \
+             `portolan failover {cluster} {index}`",
+            reason = loss.reason,
+            addr = master.addr
+        );
+        return Some((TroubleKind::WritesLost, text));
+    }
     let remedy = match &loss.kept_by {
         Some(replica) => message!(
             "status-still-data",
@@ -168,8 +180,13 @@ fn down(cluster: &str, node: &NodeView) -> Option<(TroubleKind, Message)> {
         NodeStatus::Down { reason } if node.awaits_adoption => message!(
             "status-stranger-awaits-adoption",
             "{reason}. If that server is somebody else's, remove the node with `portolan node delete`. If it is this node, run \
-             `portolan node adopt {cluster} {addr}`: as a replica, it then loses its data",
+             `portolan node adopt {cluster} {addr}`: as a replica, it then loses its data. With `--keep-data`, it becomes the \
+             master, and the other nodes lose theirs",
             addr = node.addr
+        ),
+        NodeStatus::Down { reason } if node.outage == Some(Outage::Stranger) => message!(
+            "status-stranger-may-get-writes",
+            "is down: {reason}. Clients may be writing to that server"
         ),
         NodeStatus::Down { reason } => message!("status-is-down", "is down: {reason}"),
     };

@@ -136,26 +136,30 @@ impl Server {
 }
 
 impl State {
-    /// Implements `REPLICAOF`. The port is ignored: every master is assumed to listen on the default port.
+    /// Implements `REPLICAOF`. The port is only shown: every master is assumed to listen on the default port.
     pub(super) fn replica_of(&mut self, at: usize, request: &Request<'_>) -> Answer {
         let server = &mut self.servers[at];
-        let followed = server.process.upstream.as_ref().map(|it| &*it.host);
+        let followed = server.process.upstream.as_ref().map(|it| (&*it.host, it.port));
         match request.args[..] {
             _ if server.setup.is_clustered => {
                 return Err("ERR REPLICAOF not allowed in cluster mode.".into());
             }
             [_, _] if request.sub == "no" => server.unset_master(),
-            [host, _] if followed == Some(host) => {
+            [host, port] if followed == Some((host, number(port)?)) => {
                 return Ok(Reply::Status("OK Already connected to specified master"));
             }
-            [host, port] => number::<u16>(port).map(|_| server.set_master(host.to_owned()))?,
+            [host, port] => {
+                let port = number(port)?;
+                server.set_master(host.to_owned());
+                server.process.upstream.iter_mut().for_each(|it| it.port = port);
+            }
             _ => return Err("ERR wrong number of arguments for 'slaveof' command".into()),
         }
         OK
     }
 }
 
-/// Answers the commands that list ACL users, commands, functions and modules. Every simulated server gives the same
+/// Answers the commands that list ACL users, commands and modules. Every simulated server gives the same
 /// fixed answers.
 pub(super) fn catalogue(request: &Request<'_>, writes: &[&str]) -> Answer {
     match (&*request.name, &*request.sub) {
@@ -163,7 +167,7 @@ pub(super) fn catalogue(request: &Request<'_>, writes: &[&str]) -> Answer {
         ("acl", "dryrun") => OK,
         ("acl", "cat") | ("command", "list") => Ok(Reply::texts(writes)),
         ("command", "info") => Ok(Reply::texts(request.rest())),
-        ("function" | "module", "list") => Ok(Reply::List(vec![])),
+        ("module", "list") => Ok(Reply::List(vec![])),
         _ => request.unknown_subcommand(),
     }
 }

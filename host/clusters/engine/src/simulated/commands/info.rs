@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use crate::simulated::data::HexId;
-use crate::simulated::server::{PORT, Process, Server};
+use crate::simulated::data::{HexId, key_count};
+use crate::simulated::server::{Counters, PORT, Process, Server};
 use crate::simulated::setup::{ConfigFile, Persistence, Release};
 use crate::simulated::state::State;
 
@@ -37,6 +37,7 @@ impl State {
         }
         if has("memory") {
             lines!(text, "used_memory:1000000\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction");
+            lines!(text, "number_of_libraries:{}", keys.len() - key_count(keys));
         }
         if has("persistence") {
             self.describe_persistence(server, &mut text);
@@ -52,14 +53,15 @@ impl State {
         if has("commandstats") && !section.is_empty() {
             lines!(text, "cmdstat_set:calls={},usec=1", counters.sets);
             lines!(text, "cmdstat_del:calls={},usec=1", counters.deletes);
+            lines!(text, "cmdstat_flushdb:calls={},usec=1", counters.flushes);
         }
         if has("cluster") {
             lines!(text, "cluster_enabled:{}", u8::from(server.setup.is_clustered));
         }
         if has("keyspace") {
             lines!(text, "# Keyspace");
-            if !keys.is_empty() {
-                lines!(text, "db0:keys={},expires=0,avg_ttl=0", keys.len());
+            if key_count(keys) > 0 {
+                lines!(text, "db0:keys={},expires=0,avg_ttl=0", key_count(keys));
             }
         }
         text
@@ -84,7 +86,9 @@ impl State {
     fn describe_persistence(&self, server: &Server, text: &mut String) {
         let is_logged = server.setup.persistence == Persistence::AppendOnly;
         lines!(text, "loading:{}", u8::from(server.is_loading(self.now)));
-        lines!(text, "rdb_changes_since_last_save:{}", server.process.counters.unsaved);
+        let Counters { unsaved, loaded_keys, saves, saved_at, .. } = server.process.counters;
+        lines!(text, "rdb_changes_since_last_save:{unsaved}\r\nrdb_last_save_time:{saved_at}");
+        lines!(text, "rdb_saves:{saves}\r\nrdb_last_load_keys_loaded:{loaded_keys}");
         lines!(text, "aof_enabled:{}\r\naof_rewrite_in_progress:0", u8::from(is_logged));
         if is_logged {
             let log = &server.disk.log;
@@ -97,7 +101,12 @@ impl State {
         match upstream {
             None => lines!(text, "role:master"),
             Some(upstream) => {
-                lines!(text, "role:slave\r\nmaster_host:{}\r\nmaster_port:{PORT}", upstream.host);
+                lines!(
+                    text,
+                    "role:slave\r\nmaster_host:{}\r\nmaster_port:{}",
+                    upstream.host,
+                    upstream.port
+                );
                 match server.link().map(|link| (self.now - link.heard_at).as_secs()) {
                     Some(ago) => {
                         lines!(text, "master_link_status:up\r\nmaster_last_io_seconds_ago:{ago}")
@@ -125,6 +134,7 @@ impl State {
                 "slave{index}:ip={ip},port={PORT},state={state},offset={offset},lag={lag}"
             );
         }
+        lines!(text, "repl_backlog_active:{}", u8::from(history.has_backlog));
         let (parent, own) =
             history.parent.map_or((HexId(0), -1), |(id, at)| (id, i128::from(at) + 1));
         lines!(text, "master_replid:{}\r\nmaster_replid2:{parent}", history.id);

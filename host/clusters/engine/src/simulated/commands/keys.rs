@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Request, Session};
-use crate::simulated::data::{Entry, SlotKey, slot_key};
+use crate::simulated::data::{Entry, SlotKey, key_count, library_key, slot_key, user_keys};
 use crate::simulated::resp::{Answer, Command, OK, Reply, command, number};
 use crate::simulated::server::Server;
 use crate::simulated::state::{Origin, ServerId, State};
@@ -72,23 +72,37 @@ impl Server {
         })
     }
 
+    /// `FUNCTION`, for one library named `portolan`.
+    pub(super) fn function(&mut self, request: &Request<'_>) -> Answer {
+        match (&*request.sub, request.rest()) {
+            ("list", _) => {
+                let listed =
+                    |code| Reply::texts(["library_name", "portolan", "library_code", code]);
+                let code = self.process.keys.get(&library_key());
+                return Ok(Reply::List(Vec::from_iter(code.map(|it| listed(it)))));
+            }
+            ("load", [.., code]) => self.originate(Entry::Set(library_key(), (*code).into())),
+            ("delete", [_]) => self.originate(Entry::Delete(library_key())),
+            _ => return request.unknown_subcommand(),
+        }
+        OK
+    }
+
     fn keyspace_command(&mut self, request: &Request<'_>) -> Answer {
         if request.name == "flushdb" {
-            for key in Vec::from_iter(self.process.keys.keys().cloned()) {
-                self.originate(Entry::Delete(key));
-            }
+            self.originate(Entry::Flush);
             return OK;
         }
         let keys = &self.process.keys;
         match (&*request.name, &request.args[..]) {
-            ("dbsize", []) => Ok(Reply::count(keys.len())),
+            ("dbsize", []) => Ok(Reply::count(key_count(keys))),
             ("scan", [cursor, options @ ..]) => {
                 let count =
                     options.as_chunks().0.iter().find(|[it, _]| it.eq_ignore_ascii_case("count"));
                 let count = count.map_or(Ok(10), |[_, count]| number(count))?;
                 let first: usize = number(cursor)?;
-                let next = if first + count < keys.len() { first + count } else { 0 };
-                let found = keys.keys().skip(first).take(count).map(|(_, key)| key);
+                let next = if first + count < key_count(keys) { first + count } else { 0 };
+                let found = user_keys(keys).skip(first).take(count).map(|((_, key), _)| key);
                 Ok(Reply::List(vec![Reply::text(next), Reply::texts(found)]))
             }
             _ => request.unknown(),

@@ -11,7 +11,7 @@ use portolan_types::{ToMessage as _, message};
 
 use super::{RoundInputs, RoundPlan, deposed};
 use crate::events::EventKind;
-use crate::model::Node;
+use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
 /// How many probes the leader waits for the replica chosen in a failover to become master. Then it gives up on that
@@ -26,7 +26,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     let (health, id) = (inputs.health, &successor.id);
+    let is_chosen = shard.shard.loss.as_ref().is_some_and(Loss::is_keeper_given_up);
     let state = match seen {
+        Ok(_) if is_chosen => return,
         Ok(probe) if health.reading(id).is_some() && !health.is_trusted(id, probe) => {
             message!("cluster-was-restarted", "was restarted")
         }

@@ -145,15 +145,24 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a new Kvrocks replica got more writes from its dead master than any synced replica did. It is then the best
-/// one to promote, although it is not marked as synced yet. False if its sequence number already exceeded theirs at the
-/// previous probe.
+/// Whether a new replica got more writes from its dead master than any synced replica did. It is then the best one to
+/// promote, although it is not marked as synced yet. Redis and Valkey prove that by their replication id. For Kvrocks,
+/// it is false if the node's sequence number already exceeded the others' at the previous probe.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
     node: &Node,
 ) -> bool {
-    if node.synced_at > 0 || node.strayed_at > 0 || !matches!(shard.master(), Some((_, Err(_)))) {
+    if !matches!(shard.master(), Some((_, Err(_)))) {
+        return false;
+    }
+    let furthest = shard.copies().map(|(_, probe)| probe).max_by_key(|it| it.sequence);
+    if let Some(furthest) = furthest.filter(|it| it.lineage.is_some()) {
+        let is_ahead =
+            |it: &Probe| it.shares_history_with(furthest) && it.sequence > furthest.sequence;
+        return shard.followers().any(|(it, probe)| it.id == node.id && is_ahead(probe));
+    }
+    if node.synced_at > 0 || node.strayed_at > 0 {
         return false;
     }
     let best = shard.copies().map(|(_, probe)| probe.sequence).max();
@@ -234,6 +243,12 @@ fn finding(
         return (has_less && is_news).then_some(DataFinding::Fresh);
     }
     if node.needs_resync {
+        // A node that has not learnt of the last failover has made its copy from a former master.
+        let is_outdated =
+            matches!(probe.cluster_state, ClusterState::At(at) if at < shard.forks.newest());
+        if was_replaced(node, probe) && is_outdated && probe.role == Role::Slave {
+            return Some(DataFinding::Shortened);
+        }
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
         return is_copy.then_some(DataFinding::Copied);
     }

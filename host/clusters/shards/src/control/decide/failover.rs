@@ -150,7 +150,10 @@ fn replace_absent(
         "cluster-bring-old-master-back-accept",
         "bring the old master back, or accept the loss with `portolan failover --force`"
     );
-    if let Some(most) = options.failover_max_lag.of(cluster.engine).filter(|most| lag > *most) {
+    // Waiting cannot bring back the writes of a cache whose process is gone.
+    let is_gone = evidence.keeps_nothing && (evidence.has_ended || is_stranger);
+    let most = options.failover_max_lag.of(cluster.engine).filter(|_| !is_gone);
+    if let Some(most) = most.filter(|most| lag > *most) {
         return Err(message!(
             "cluster-replica-most-data-behind-failover",
             "{addr}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \

@@ -12,6 +12,7 @@ use super::treatment::{self, Care, Restraint};
 use super::{RoundInputs, RoundPlan};
 use crate::events::EventKind;
 use crate::model::{Cluster, Node, Rival, Shard};
+use crate::nodes::Doubt;
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been healthy before a replica's own data is replaced by a full copy.
@@ -43,6 +44,8 @@ pub(in crate::control) enum Repair {
     Release,
     /// Replace the replica's data with a full copy.
     Resync,
+    /// Make the server at the replica's address read-only, because it may be a second master of the shard.
+    Quarantine(Doubt),
 }
 
 /// What the leader must do about the topology that a node reports.
@@ -77,6 +80,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             let (restraints, care) = treatment::of(cluster.engine, cluster.mode, state);
             let patient = Patient { inputs, shard, node, seen };
             let restraint = restraints.iter().find_map(|restraint| patient.impose(*restraint));
+            let restraint = restraint.or_else(|| patient.quarantine().filter(|_| rival.is_none()));
             let repair =
                 restraint.or_else(|| is_current.then(|| patient.follow_up(care)).flatten());
             repairs.extend(repair.map(|repair| (node.clone(), repair)));
@@ -152,6 +156,16 @@ impl Patient<'_> {
             (Restraint::Fence, Ok(_)) => (!holds.fenced.contains_key(id)).then_some(Repair::Fence),
             (Restraint::Withhold | Restraint::Fence, Err(_)) => None,
         }
+    }
+
+    /// The quarantine for a server that may be ours. The shard's master never gets one, because no other node would take
+    /// its writes.
+    fn quarantine(self) -> Option<Repair> {
+        let doubt = Doubt::of(self.seen.as_ref().err()?).filter(|it| it.calls_for_quarantine())?;
+        let is_second = !self.shard.cluster.mode.is_sharded()
+            && self.shard.shard.announced_master().is_some_and(|it| it.id != self.node.id)
+            && self.node.role == Role::Slave;
+        (is_second && self.inputs.observation.may_quarantine).then_some(Repair::Quarantine(doubt))
     }
 
     /// The next repair command to send to the node, if any. `care` limits which commands are allowed in the node's

@@ -6,13 +6,16 @@
 //! of a replica's data. The replica with the most data replaces it at once. The members need not vote, because the
 //! nodes' own answers prove the failure.
 //!
+//! A master that was restored from a backup is never replaced, because that would erase the restore. An operator chooses
+//! between its data and its replicas'.
+//!
 //! `ahead` and `lineage` measure what is missing, this module gives the [`Verdict`], and `replace` carries out a failover.
 
 mod ahead;
 mod lineage;
 mod replace;
 
-use portolan_engine::{ClusterState, LogComparison, NodeError, Probe};
+use portolan_engine::{ClusterState, DataUnit, LogComparison, NodeError, Probe};
 use portolan_types::{Message, message};
 
 use self::ahead::{
@@ -37,6 +40,8 @@ enum Verdict<'a> {
     Accepted,
     /// Decide later: a replica that may have more data than the restarted master is about to answer.
     Wait,
+    /// Somebody has replaced the master's files, and the given replica may have other data.
+    Restored(&'a Node),
     /// Fail over: a replica has more data than the restarted master, and has not copied that master yet.
     Replace,
     /// The master has lost data. Wait for the given replica, which is down but may still have that data.
@@ -57,6 +62,8 @@ struct Restart<'a> {
     known: Option<&'a DataReading>,
     /// How much data the master has lost since the last probe before its restart.
     lost: Option<Amount>,
+    /// Whether the master has started from other files than it had written.
+    is_restored: bool,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
     /// Replicas that prove that the master lost data in its restart, because they still have that data. They cannot be
@@ -91,6 +98,26 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 plan.unchecked.push(master.id.clone());
             }
         }
+        Verdict::Restored(keeper) => {
+            let reason = message!(
+                "cluster-master-was-restored",
+                "its master {addr} has started from other files than it had written, as after a restore",
+                addr = master.addr
+            );
+            if !shard.shard.loss.as_ref().is_some_and(|it| it.is_restore) {
+                let text = message!(
+                    "cluster-restored-master-stays",
+                    "shard {index} keeps both its master's data and that of {addr} until an operator chooses: {reason}",
+                    index = shard.index,
+                    addr = keeper.addr
+                );
+                let (count, unit) = restart.missing().unwrap_or((0, DataUnit::Writes));
+                let kept_by = Some(keeper.addr.clone());
+                plan.cluster.shards[shard.index].loss =
+                    Some(Loss { kept_by, is_restore: true, ..Loss::new(count, unit, reason) });
+                plan.events.push((EventKind::FailoverRefused, text));
+            }
+        }
         Verdict::Replace => {
             replace::replace(inputs, shard, (master, probe), &restart.successors, plan)
         }
@@ -105,7 +132,14 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         }
         Verdict::Lost((count, unit)) => {
             restart.trust(plan);
-            record(inputs, shard.index, Loss::new(count, unit, restart.why_lost()), plan);
+            let loss = Loss::new(count, unit, restart.why_lost());
+            if inputs.evidence(shard).keeps_nothing {
+                // A cache is expected to lose its data, and has no backup that an operator could restore.
+                plan.events.push(writes_lost(shard.index, &loss.amount(), &loss.reason));
+                plan.cluster.shards[shard.index].loss = None;
+            } else {
+                record(inputs, shard.index, loss, plan);
+            }
         }
         Verdict::Whole => {
             restart.trust(plan);
@@ -114,6 +148,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             let (addr, index) = (&master.addr, shard.index);
             let compared = &inputs.evidence(shard).compared_keys;
             let text = match compared.is_empty() {
+                _ if restart.is_restored => message!(
+                    "cluster-master-restarted-from-other-files",
+                    "{addr}, the master of shard {index}, was restarted from other files than it had written, as after a restore, and stays"
+                ),
                 true => message!(
                     "cluster-master-shard-restarted",
                     "{addr}, the master of shard {index}, was restarted; it has all writes that were seen \
@@ -156,7 +194,7 @@ impl<'a> Restart<'a> {
                     None => theirs.sequence > probe.sequence,
                 }
         };
-        let (mut witnesses, successors): (Vec<_>, Vec<_>) = shard
+        let (mut witnesses, mut successors): (Vec<_>, Vec<_>) = shard
             .followers()
             .filter(|(node, theirs)| {
                 node.has_synced || has_more(theirs) || has_its_writes(inputs, shard, node)
@@ -170,7 +208,10 @@ impl<'a> Restart<'a> {
             is_news && node.needs_resync && has_its_writes(inputs, shard, node)
         });
         witnesses.extend(strayed.filter_map(replica_ahead).filter(|it| it.missing.0 < PADDING));
-        Self { inputs, shard, master, probe, known, lost, successors, witnesses }
+        let is_restored = inputs.evidence(shard).is_restored
+            || shard.shard.loss.as_ref().is_some_and(|it| it.is_restore);
+        successors.retain(|it| !is_restored || !it.probe.is_empty());
+        Self { inputs, shard, master, probe, known, lost, is_restored, successors, witnesses }
     }
 
     fn verdict(&self) -> Verdict<'a> {
@@ -183,6 +224,10 @@ impl<'a> Restart<'a> {
                 || awaits_replica(inputs.health, shard, self.probe))
         {
             Verdict::Wait
+        } else if self.is_restored
+            && let Some(keeper) = self.successors.first().map(|it| it.node).or(self.keeper())
+        {
+            Verdict::Restored(keeper)
         } else if !self.successors.is_empty() {
             Verdict::Replace
         } else if let Some(amount) = self.missing() {

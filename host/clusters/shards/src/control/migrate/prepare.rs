@@ -5,6 +5,7 @@ use portolan_types::{Message, ToMessage as _, message};
 
 use super::Migrator;
 use super::next::{Arrived, Endpoints, NextStep, Start, arrived};
+use crate::control::Readings;
 use crate::migration::{Job, Step};
 use crate::model::{Cluster, Shard};
 
@@ -53,6 +54,12 @@ impl Migrator<'_> {
                 return NextStep::Postpone(message!("{addr} {error}", addr = transfer.source.addr));
             }
         };
+        if persists && self.is_log_unnoted(cluster, *from).await {
+            return NextStep::Postpone(message!(
+                "cluster-log-not-noted-yet",
+                "no entry of the log of shard {from} is stored yet, by which its master is recognised after a restart"
+            ));
+        }
         let step = Step {
             slots: flight.slots,
             size: flight.size(),
@@ -72,6 +79,23 @@ impl Migrator<'_> {
         };
         self.flights.lock().begin(job, flight);
         NextStep::Start(Box::new(start))
+    }
+
+    /// Whether the leader has yet to store an entry of the log of a shard's master. The source of a step does not keep
+    /// its node id on disk, so that only such an entry can prove who it is after a restart.
+    async fn is_log_unnoted(&self, cluster: &Cluster, index: usize) -> bool {
+        let shard = &cluster.shards[index];
+        let has_entry = async {
+            let master = shard.master()?;
+            let sequence = self.nodes.ask(cluster, master).await.ok()?.sequence;
+            let (engine, access) =
+                self.nodes.reach(cluster, master).ok().filter(|_| sequence > 1)?;
+            self.nodes.in_time(cluster, engine.digest_at(&access, sequence)).await.ok()?
+        };
+        !cluster.uses_gossip()
+            && self.store.is_at_level_4()
+            && Readings::load(self.store, self.cluster_ref).await.histories_of(shard.id).is_empty()
+            && has_entry.await.is_some()
     }
 
     /// Why no step can start between these shards yet.

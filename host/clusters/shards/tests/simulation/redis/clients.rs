@@ -11,6 +11,7 @@ use rand::{Rng, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::ledger::Acknowledged;
 use super::stage::{RedisStage, up_to_ms};
 
 /// One hash tag for each simulated client that runs on a machine of its own. The client uses it in its keys. The tags
@@ -20,13 +21,6 @@ const MOST_PAUSE_MS: u64 = 600;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many redirections a client follows for one write.
 const HOPS: usize = 3;
-
-/// A write whose client has got `OK`. Its value is its key.
-pub(super) struct Acknowledged {
-    pub(super) key: String,
-    pub(super) by: ServerId,
-    pub(super) at: Instant,
-}
 
 struct Writer {
     stage: Arc<RedisStage>,
@@ -56,7 +50,12 @@ impl Writer {
         for number in 0_u64.. {
             let key = format!("{{{}}}{client}-{number}", self.tag);
             if let Some(by) = self.write(&key).await {
-                self.stage.writes.lock().push(Acknowledged { key, by, at: Instant::now() });
+                self.stage.ledger.lock().writes.push(Acknowledged {
+                    key,
+                    by,
+                    at: Instant::now(),
+                    dropped: None,
+                });
             }
             sleep(up_to_ms(&mut self.random, MOST_PAUSE_MS)).await;
         }

@@ -100,12 +100,13 @@ impl Driver<'_> {
         let fault =
             one_of(&mut self.random, &[Killed, Killed, Stalled, Stalled, Frozen, all, some]);
         self.stage.trace.note(format!("{server}: {fault:?}"));
+        self.stage.ledger.lock().fault_begins(server);
         let world = &self.stage.world;
         world.set_stalled(server, matches!(fault, Stalled | Frozen));
         match fault {
             Fault::Cut(cut) => world.set_cut(server, Some(cut)),
             Frozen => world.set_cut(server, Some(Cut::FromAll)),
-            Killed => world.kill(server),
+            Killed => self.stage.end(server, false),
             Stalled | Fault::Displaced(_) => {}
         }
         self.faults.insert(server, fault);
@@ -122,30 +123,27 @@ impl Driver<'_> {
         self.stage.trace.note(format!(
             "{server} restarts: orderly {is_orderly}, moves {moves}, loses {damage:?}"
         ));
-        match is_orderly {
-            true => world.shut_down(server),
-            false => world.kill(server),
-        }
+        self.stage.end(server, is_orderly);
         damage.into_iter().for_each(|damage| world.damage(server, damage));
         sleep(up_to_ms(random, 300)).await;
         if moves {
             world.move_to(server, None);
         }
-        world.restart(server);
+        self.stage.start(server);
     }
 
     /// Restarts all servers at other addresses, as when their pods are scheduled anew. Some get the address of another.
     async fn move_all(&mut self) {
         let (world, servers) = (&self.stage.world, self.stage.servers());
         self.stage.trace.note("all servers shut down");
-        servers.iter().for_each(|it| world.shut_down(*it));
+        servers.iter().for_each(|it| self.stage.end(*it, true));
         let mut free = Vec::from_iter(servers.iter().map(|it| world.move_to(*it, None)));
         free.shuffle(&mut self.random);
         for server in servers {
             sleep(up_to_ms(&mut self.random, 500)).await;
             world.move_to(*server, free.pop().filter(|_| self.random.random()));
             self.stage.trace.note(format!("{server} starts at {}", world.addr(*server)));
-            world.restart(*server);
+            self.stage.start(*server);
         }
     }
 
@@ -158,7 +156,7 @@ impl Driver<'_> {
     async fn displace(&mut self, server: ServerId) {
         let world = &self.stage.world;
         self.stage.trace.note(format!("{server} is killed"));
-        world.kill(server);
+        self.stage.end(server, false);
         let most_ms = one_of(&mut self.random, &[10, 1_000, 6_000]);
         sleep(up_to_ms(&mut self.random, most_ms)).await;
         let ip = world.move_to(server, None);
@@ -186,7 +184,7 @@ impl Driver<'_> {
         self.stage.trace.note(format!("{server} is mended at {} ({fault:?})", world.addr(server)));
         world.set_stalled(server, false);
         world.set_cut(server, None);
-        world.restart(server);
+        self.stage.start(server);
     }
 
     /// Migrates the slot of one client, and some neighbouring slots.

@@ -99,7 +99,7 @@ async fn return_untagged_with_less(stage: &Arc<RedisStage>, mut random: StdRng) 
     drop(clients);
     let (world, master) = (&stage.world, stage.master(0).unwrap());
     let keys = world.contents(master).len();
-    world.kill(master);
+    stage.end(master, false);
     world.damage(master, Damage::LogTail(keys / 2));
     sleep(Duration::from_millis(100)).await;
     world.set_cut(master, Some(Cut::FromPortolan));

@@ -78,6 +78,7 @@ impl Surroundings for Journal {
     }
 
     fn supports(&self, feature: Feature) -> bool {
-        feature != Feature::NodeIdentity || self.defect != Some(Defect::TrustsUntaggedServers)
+        ![Feature::NodeIdentity, Feature::DataProof].contains(&feature)
+            || self.defect != Some(Defect::TrustsUntaggedServers)
     }
 }

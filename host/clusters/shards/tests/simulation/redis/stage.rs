@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::Worker;
-use portolan_engine::Engines;
 use portolan_engine::simulated::{ServerId, World};
+use portolan_engine::{Engines, SlotRange, hash_slot};
 use portolan_shards::{Controller, FailoverRequest, NewCluster, NewNodes, Shards, ShardsError};
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Defect;
-use super::clients::Acknowledged;
 use super::journal::Journal;
 use super::layout::Layout;
+use super::ledger::Ledger;
 use crate::driver::Coverage;
 use crate::group::MemoryGroup;
 use crate::stage::{CLUSTER, NAMESPACE, master};
@@ -32,7 +32,7 @@ pub(super) struct RedisStage {
     pub(super) world: World,
     pub(super) trace: Arc<Trace>,
     pub(super) journal: Arc<Journal>,
-    pub(super) writes: Mutex<Vec<Acknowledged>>,
+    pub(super) ledger: Mutex<Ledger>,
     pub(super) coverage: Mutex<Coverage>,
     /// The cluster's own servers, without foreign servers and Sentinels.
     servers: Vec<ServerId>,
@@ -60,7 +60,7 @@ impl RedisStage {
             leader: Mutex::new((group.member(Engines::new("leader")), JoinSet::new())),
             _voter: group.voter(Engines::new("voter")),
             servers,
-            writes: Mutex::default(),
+            ledger: Mutex::default(),
             coverage: Coverage::new().into(),
             layout,
             defect,
@@ -112,6 +112,7 @@ impl RedisStage {
     /// Kills the leader at once. After the time `election`, the next leader starts with only the store and no
     /// connections.
     pub(super) fn elect(&self, election: Duration) {
+        self.ledger.lock().leader_dies(election);
         *self.leader.lock() = (self.group.member(Engines::new("leader")), JoinSet::new());
         let controller = Controller::new(self.shards());
         self.on_leader(async move {
@@ -121,6 +122,34 @@ impl RedisStage {
                 .control(cluster_ref, CancellationToken::new(), Worker::unlisted("clusters"))
                 .await;
         });
+    }
+
+    /// Ends the process of one of the cluster's servers, and notes in the ledger which writes that puts at risk.
+    pub(super) fn end(&self, server: ServerId, is_orderly: bool) {
+        let had = self.world.contents(server);
+        if is_orderly {
+            self.world.shut_down(server)
+        } else {
+            self.world.kill(server)
+        }
+        let (cluster, mut ledger) = (self.journal.cluster(), self.ledger.lock());
+        let live = Vec::from_iter(self.servers.iter().map(|it| (*it, self.world.contents(*it))));
+        let masters = Vec::from_iter((0..cluster.shards.len()).map(|it| self.master(it)));
+        for write in ledger.writes.iter_mut().filter(|it| had.contains_key(&*it.key)) {
+            let holders = live.iter().filter(|(_, keys)| keys.contains_key(&*write.key));
+            let holders = Vec::from_iter(holders.map(|(id, _)| *id));
+            let owner = cluster.owner(SlotRange::single(hash_slot(&write.key)).unwrap()).unwrap();
+            if !masters[owner].is_some_and(|it| holders.contains(&it)) {
+                write.dropped = Some((Instant::now(), holders));
+            }
+        }
+        ledger.fault_begins(server);
+    }
+
+    /// Starts a server's process, unless it runs, and notes in the ledger that its fault is over.
+    pub(super) fn start(&self, server: ServerId) {
+        self.world.restart(server);
+        self.ledger.lock().fault_ends(server);
     }
 
     /// Runs a task that ends with the leader.

@@ -12,6 +12,7 @@ use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 
 use super::layout::Layout;
+use super::restores::{pair, write};
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
@@ -98,31 +99,26 @@ fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     });
 }
 
+/// Clients reach a cache's server before the first probe does. Without that probe, its keys may be anybody's.
 #[test]
-fn a_freshly_written_server_is_the_old_master_only_just_after_a_failover() {
-    for (delay_s, key) in [(0, "ours"), (10, "late")] {
+fn a_server_that_has_started_empty_is_ours_only_just_after_its_start() {
+    for (unseen_s, key) in [(0, "ours"), (5, "late")] {
         simulate(async {
-            let setup = Setup {
-                persistence: Persistence::Nothing,
-                file: ConfigFile::Absent,
-                ..Setup::new(Release::Redis7)
-            };
-            let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-            let stage = RedisStage::new(0, layout, None);
-            stage.create(&mut StdRng::seed_from_u64(0)).await;
+            let stage = pair(Persistence::Nothing, ConfigFile::Absent).await;
             let (world, master) = (&stage.world, stage.servers()[0]);
             assert_eq!(world.run(master, &["SET", "ours", "1"]), Reply::Status("OK"));
             sleep(WARM_UP).await;
 
             world.kill(master);
-            sleep(Duration::from_secs(2 + delay_s)).await;
+            sleep(Duration::from_secs(12)).await;
             assert_eq!(stage.master(0), Some(stage.servers()[1]));
+            stage.elect(Duration::from_secs(unseen_s));
             world.restart(master);
-            while world.run(master, &["SET", "late", "1"]) != Reply::Status("OK") {
-                sleep(Duration::from_micros(100)).await;
-            }
+            write(&stage, master, "late", 0..1).await;
             sleep(Duration::from_secs(30)).await;
-            assert_eq!(Vec::from_iter(world.contents(master).into_keys()), [Arc::<str>::from(key)]);
+            let keys = Vec::from_iter(world.contents(master).into_keys());
+            assert!(keys.len() == 1 && keys[0].starts_with(key), "{keys:?}");
+            assert!(!world.view(master).is_master, "it goes on taking writes");
         });
     }
 }
@@ -132,37 +128,21 @@ fn a_replaced_master_with_new_keys_is_told_from_a_stranger_with_shared_keys() {
     // Each case has three numbers. The first is how many keys the master had. The second is how many of those an
     // unrelated server also has, or `None` if the master itself returns. The third is how many further keys the
     // returning server has.
-    for (early, shared, late) in
-        [(40, None, 20), (40, Some(25), 20), (3, Some(3), 2), (20, Some(20), 60)]
-    {
+    let own = [(40, None, 20), (3, None, 200)];
+    let foreign = [(40, Some(25), 20), (3, Some(3), 2), (20, Some(20), 60), (200, Some(200), 0)];
+    for (early, shared, late) in own.into_iter().chain(foreign) {
         let is_ours = shared.is_none();
         simulate(async {
-            let setup = Setup {
-                persistence: Persistence::AppendOnly,
-                file: ConfigFile::Absent,
-                ..Setup::new(Release::Redis7)
-            };
-            let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-            let (stage, random) = (RedisStage::new(0, layout, None), &mut StdRng::seed_from_u64(0));
-            stage.create(random).await;
+            let stage = pair(Persistence::AppendOnly, ConfigFile::Absent).await;
             let (world, master, successor) = (&stage.world, stage.servers()[0], stage.servers()[1]);
-            let write = async |server, prefix: &str, count: u32| {
-                for number in 0..count {
-                    while world.run(server, &["SET", &format!("{prefix}-{number}"), "1"])
-                        != Reply::Status("OK")
-                    {
-                        sleep(Duration::from_micros(100)).await;
-                    }
-                }
-            };
-            let stranger = Stranger::start(&stage, random);
-            write(master, "early", early).await;
-            write(stranger.server, "early", shared.unwrap_or(0)).await;
+            let stranger = Stranger::start(&stage, &mut StdRng::seed_from_u64(0));
+            write(&stage, master, "early", 0..early).await;
+            write(&stage, stranger.server, "early", 0..shared.unwrap_or(0)).await;
             sleep(WARM_UP).await;
 
             world.kill(master);
             sleep(Duration::from_secs(6)).await;
-            write(successor, "new", 20).await;
+            write(&stage, successor, "new", 0..20).await;
             let returned = if is_ours {
                 world.restart(master);
                 master
@@ -172,13 +152,39 @@ fn a_replaced_master_with_new_keys_is_told_from_a_stranger_with_shared_keys() {
                 stranger.move_to(&stage, Some(ip));
                 stranger.server
             };
-            write(returned, "late", late).await;
+            write(&stage, returned, "late", 0..late).await;
+            sleep(Duration::from_millis(300)).await;
             let own = world.contents(returned);
             sleep(Duration::from_secs(30)).await;
             assert_eq!(
                 world.contents(returned),
                 if is_ours { world.contents(successor) } else { own }
             );
+            assert_eq!(world.view(returned).is_master, !is_ours);
         });
     }
+}
+
+/// Each generation of the mark is written while the data changes, so a copy that has gone its own way falls behind.
+#[test]
+fn a_clone_that_has_outgrown_the_node_keeps_its_data() {
+    simulate(async {
+        let stage = pair(Persistence::AppendOnly, ConfigFile::Generated).await;
+        let (world, [master, replica]) = (&stage.world, [0, 1].map(|it| stage.servers()[it]));
+        write(&stage, master, "ours", 0..10).await;
+        sleep(WARM_UP).await;
+        let clone = Stranger::start(&stage, &mut StdRng::seed_from_u64(0));
+        world.kill(clone.server);
+        world.restore(clone.server, world.back_up(replica));
+        world.restart(clone.server);
+        write(&stage, clone.server, "theirs", 0..500).await;
+        let theirs = world.contents(clone.server);
+        write(&stage, master, "ours", 10..20).await;
+        sleep(Duration::from_secs(200)).await;
+
+        world.kill(replica);
+        clone.move_to(&stage, Some(world.move_to(replica, None)));
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(world.contents(clone.server), theirs);
+    });
 }

@@ -69,6 +69,7 @@ pub(super) fn restarted<'a>(
     let is_moving = moving.any(|job| job.concerns(inputs.cluster, shard.index));
     Some(Restarted {
         now: seen.as_ref().ok()?.lineage.as_ref()?,
+        sequence: seen.as_ref().ok()?.sequence,
         known: inputs.health.reading(&master.id),
         since_start: inputs.evidence(shard).since_start,
         has_migrated: is_moving || inputs.health.had_other_slots(&master.id, &shard.shard.slots),

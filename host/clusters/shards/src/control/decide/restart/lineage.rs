@@ -32,6 +32,8 @@ pub(crate) struct ComparedReplica {
 #[derive(Clone, Copy)]
 pub(crate) struct Restarted<'a> {
     pub(crate) now: &'a Lineage,
+    /// The master's replication offset.
+    pub(crate) sequence: u64,
     /// What the master reported about its data in the last probe before its restart.
     pub(crate) known: Option<&'a DataReading>,
     pub(crate) since_start: Option<SinceStart>,
@@ -183,6 +185,10 @@ impl Restarted<'_> {
     /// The offset up to which the restarted master's snapshot contains the replication stream `id`. `None` if the
     /// master loaded an append-only file, which records no offset.
     fn retained(self, id: &str) -> Option<u64> {
+        // A server that is configured as a replica goes on under the id of its snapshot.
+        if self.now.id == id && !self.now.is_logged {
+            return Some(self.sequence);
+        }
         let parent = self.now.parent.as_ref().filter(|(parent, _)| parent == id);
         (!self.now.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
     }

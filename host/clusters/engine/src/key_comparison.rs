@@ -1,10 +1,6 @@
-//! Uses a sample of keys to tell whether one server has the data of another. It only reads, and never reads a whole
-//! value.
-
-use std::collections::BTreeMap;
+//! Finds the keys of a replica that its restarted master lacks. It only reads, and never reads a whole value.
 
 use redis::{Cmd, ToRedisArgs, Value};
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, timeout_at};
 
@@ -12,14 +8,9 @@ use crate::info::databases;
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 
-/// How many keys are sampled from each database to check whether two servers hold the same data. At most `DATABASES`
-/// databases are sampled.
-const KEYS: usize = 200;
+/// At most this many databases are compared.
 const DATABASES: usize = 16;
-/// The percentage of sampled keys that must be equal on two servers for them to count as having the same data. The
-/// other keys may have been written since the two servers diverged.
-const EQUAL_PERCENT: usize = 90;
-/// When the string values of sampled keys are compared between two servers, only the bytes up to this index count.
+/// When the string values are compared between two servers, only the bytes up to this index count.
 const LAST_BYTE: &str = "255";
 
 /// Limits for comparing a server's keys with a master's: `PAGE` keys are read at a time, and at most `COMPARED` in
@@ -29,90 +20,18 @@ const COMPARED: u64 = 50_000;
 /// The allowance for clock skew: a key with less time to live than this may already have expired on another server.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// The limits of a stored sample of a server's keys: the number of keys, and the length of a key's name in bytes.
-const STORED: (usize, usize) = (16, 128);
-
-/// Sampled keys of a server, by database. Each key has a digest of its type, its size and the start of its value.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeySample(BTreeMap<u32, Vec<(String, u32)>>);
-
-/// How many keys of a sample are equal, different or absent at a server.
+/// How many of a replica's keys are equal, different or absent at its master.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SampleMatch {
+pub struct KeyCounts {
     pub equal: u64,
     pub different: u64,
     pub absent: u64,
 }
 
-impl KeySample {
-    /// Samples keys of a node. `None` if the node has no key with a short name in UTF-8.
-    pub(crate) async fn take(
-        links: &NodeConnections,
-        node: &NodeAccess,
-    ) -> Result<Option<Self>, NodeError> {
-        let (mut sample, databases) = (Self::default(), used_databases(links, node).await?);
-        for database in databases.iter().copied() {
-            let keys = first_keys(links, node, database, STORED.0 / databases.len()).await?;
-            let short = keys.into_iter().filter(|key| key.len() <= STORED.1);
-            let names = Vec::from_iter(short.flat_map(String::from_utf8));
-            for (name, outline) in names.iter().zip(outlines(links, node, database, &names).await?)
-            {
-                if let Some(outline) = outline {
-                    sample.0.entry(database).or_default().push((name.clone(), outline));
-                }
-            }
-        }
-        Ok((!sample.0.is_empty()).then_some(sample))
-    }
-
-    pub(crate) async fn find_at(
-        &self,
-        links: &NodeConnections,
-        node: &NodeAccess,
-    ) -> Result<SampleMatch, NodeError> {
-        let mut found = SampleMatch::default();
-        for (database, keys) in &self.0 {
-            let names = Vec::from_iter(keys.iter().map(|(name, _)| name));
-            for ((_, was), is) in keys.iter().zip(outlines(links, node, *database, &names).await?) {
-                match is {
-                    Some(is) if is == *was => found.equal += 1,
-                    Some(_) => found.different += 1,
-                    None => found.absent += 1,
-                }
-            }
-        }
-        Ok(found)
-    }
-}
-
-/// Samples keys on the node `candidate`, and returns whether nearly all of them are the same on the node `witness`.
-/// `None` if no key could be read.
-pub(crate) async fn is_found_at(
-    links: &NodeConnections,
-    candidate: &NodeAccess,
-    witness: &NodeAccess,
-) -> Result<Option<bool>, NodeError> {
-    let (mut sampled, mut equal) = (0, 0);
-    for database in used_databases(links, candidate).await? {
-        let keys = first_keys(links, candidate, database, KEYS).await?;
-        let (ours, theirs) = tokio::try_join!(
-            outlines(links, candidate, database, &keys),
-            outlines(links, witness, database, &keys)
-        )?;
-        sampled += ours.iter().flatten().count();
-        equal += ours
-            .iter()
-            .zip(&theirs)
-            .filter(|(ours, theirs)| ours.is_some() && ours == theirs)
-            .count();
-    }
-    Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
-}
-
 /// The result of looking up a replica's keys at its master. It may miss differences, but reports no false ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KeyComparison {
-    pub found: SampleMatch,
+    pub found: KeyCounts,
     /// Whether all keys were compared.
     pub is_complete: bool,
 }
@@ -125,7 +44,7 @@ pub(crate) async fn compare_keys(
     replica: &NodeAccess,
     deadline: Instant,
 ) -> KeyComparison {
-    let mut found = SampleMatch::default();
+    let mut found = KeyCounts::default();
     let compared = timeout_at(deadline, async {
         for database in used_databases(links, replica).await? {
             let mut cursor = Some("0".to_owned());
@@ -144,7 +63,7 @@ pub(crate) async fn compare_keys(
     KeyComparison { found, is_complete }
 }
 
-impl SampleMatch {
+impl KeyCounts {
     async fn add_page(
         &mut self,
         links: &NodeConnections,
@@ -187,17 +106,6 @@ async fn scan(
 ) -> Result<(String, Vec<Vec<u8>>), NodeError> {
     let scan = command(&["SCAN", cursor, "COUNT", &count.to_string()]);
     links.within(node, database, [scan]).await.map(|(page,)| page)
-}
-
-async fn first_keys(
-    links: &NodeConnections,
-    node: &NodeAccess,
-    database: u32,
-    count: usize,
-) -> Result<Vec<Vec<u8>>, NodeError> {
-    let (_, mut keys) = scan(links, node, database, "0", count).await?;
-    keys.truncate(count);
-    Ok(keys)
 }
 
 /// Returns a digest for each key, or `None` if the key does not exist. The digest covers the value's type and size, and
