@@ -5,6 +5,7 @@
 
 mod append_only;
 mod candidates;
+mod containers;
 mod died_together;
 mod few_keys;
 mod handover;
@@ -22,6 +23,7 @@ mod new_addresses;
 mod new_shard;
 mod open_slot;
 mod refused_writes;
+mod restores;
 mod resync;
 mod silent_machine;
 mod stalls;

@@ -87,9 +87,9 @@ pub use powerdns::{PowerDns, PowerDnsOptions, RecordSet, dig, dig_from};
 pub use process::{Process, ahead_of_other_tests, cpu_seconds};
 pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
-    ClusterClient, ClusterLoad, ConfigFile, Flavour, KeyHistory, LoadReport, Loss, Losses,
-    NodeAuthority, NodeProxy, RedisOptions, RedisSentinel, RedisServer, SetError, Treatment,
-    hash_slot, lacks_kvrocks, lacks_redis_8, lacks_valkey_with_tls, master_named_by,
+    ClusterClient, ClusterLoad, ConfigFile, DataBackup, Flavour, KeyHistory, LoadReport, Loss,
+    Losses, NodeAuthority, NodeProxy, RedisOptions, RedisSentinel, RedisServer, SetError,
+    Treatment, hash_slot, lacks_kvrocks, lacks_redis_8, lacks_valkey_with_tls, master_named_by,
     redis_cluster_by_hand,
 };
 pub use resolver::{Resolver, resolve};

@@ -20,12 +20,15 @@ use crate::world::{Servers, Settings};
 /// Keys with this prefix belong to the first of three shards.
 const TAG: &str = "{b}";
 const SENTINELS_DEFAULT: Duration = Duration::from_secs(30);
-/// The clients' writes, and the commands that read or replicate. Kvrocks does not count subcommands apart.
+/// The clients' writes, and the commands that read or replicate.
 const NO_CHANGES: &str = "setnx incr incrby rpush lpop type strlen getrange llen pttl \
     get keys scan select dbsize exists ping info role hello auth readonly psync replconf \
     config|get client|setname client|setinfo acl|list acl|cat module|list function|list command|list command|count command|info \
     cluster|info cluster|myid cluster|nodes cluster|slots pubsub|numsub \
-    config client cluster clusterx command pubsub pollupdates _db_name _fetch_meta _fetch_file";
+    cluster|replicas clusterx|myid clusterx|version client|id client|list slowlog slowlog|get \
+    command pubsub pollupdates _db_name _fetch_meta _fetch_file";
+/// Kvrocks does not count the subcommands of these apart, so they are read from its slow log, which gets every command.
+const CONTAINERS: [&str; 5] = ["client", "cluster", "clusterx", "config", "function"];
 
 pub(crate) struct Database {
     sentinels: Vec<RedisSentinel>,
@@ -41,10 +44,14 @@ impl Database {
         layout: Layout,
         is_twin: bool,
     ) -> Self {
-        let options = RedisOptions {
+        let mut options = RedisOptions {
             cluster: layout == Layout::Sharded,
             ..RedisOptions::new(flavour).with_config_file()
         };
+        if flavour == Flavour::Kvrocks {
+            options =
+                options.with("slowlog-log-slower-than", "0").with("slowlog-max-len", "1000000");
+        }
         let gossips = options.cluster && flavour != Flavour::Kvrocks;
         let mut nodes = vec![];
         for host in if gossips { vec![0, 2, 2, 1, 2, 2] } else { vec![0, 1] } {
@@ -72,6 +79,25 @@ impl Database {
     fn node(&self, host: u8) -> &RedisServer {
         &self.nodes[usize::from(host)]
     }
+}
+
+fn is_change(command: &str) -> bool {
+    !NO_CHANGES.split(' ').any(|it| it == command)
+}
+
+/// Each call of one of the [`CONTAINERS`] in a server's slow log, as `name|subcommand`.
+async fn logged_subcommands(node: &RedisServer) -> Vec<String> {
+    let list =
+        |it: Resp| if let Resp::Array(items) = it { items } else { panic!("no list: {it:?}") };
+    let entries = list(node.call(&["SLOWLOG", "GET", "1000000"]).await);
+    assert!(!entries.is_empty(), "{} logs no command", node.addr());
+    let called = entries.into_iter().filter_map(|entry| {
+        let words = Vec::from_iter(
+            list(list(entry).swap_remove(3)).iter().map(|it| it.text().to_lowercase()),
+        );
+        CONTAINERS.contains(&words[0].as_str()).then(|| words[..2].join("|"))
+    });
+    called.collect()
 }
 
 /// One shard with all slots, of which the first node is the master.
@@ -194,8 +220,8 @@ impl Servers for Database {
         receipts.iter().filter(|key| !keys.contains(*key)).count()
     }
 
-    async fn reports_loss(&self, portolan: &Member) -> bool {
-        portolan.get("namespaces/ns/clusters/c/events").await.contains("writes-lost")
+    async fn loss_reports(&self, portolan: &Member) -> usize {
+        portolan.get("namespaces/ns/clusters/c/events").await.matches("\"writes-lost\"").count()
     }
 
     async fn settings(&self) -> Settings {
@@ -226,8 +252,12 @@ impl Servers for Database {
             let counts = statistics
                 .lines()
                 .filter_map(|it| it.strip_prefix("cmdstat_")?.split(',').next()?.split_once(':'));
-            let counts = counts.filter(|(name, _)| !NO_CHANGES.split(' ').any(|it| it == *name));
+            let counts = counts.filter(|(name, _)| is_change(name) && !CONTAINERS.contains(name));
             changes.extend(counts.map(|(name, calls)| format!("{place} {name} {calls}")));
+            if node.flavour() == Flavour::Kvrocks {
+                let logged = logged_subcommands(node).await.into_iter().filter(|it| is_change(it));
+                changes.extend(logged.map(|name| format!("{place} {name}")));
+            }
         }
         changes.sort();
         changes
@@ -247,7 +277,7 @@ impl Servers for Database {
 
     async fn edit(&self) {
         for node in &self.nodes {
-            assert_eq!(node.call(&["CONFIG", "SET", "slowlog-max-len", "77"]).await, Resp::ok());
+            assert_eq!(node.call(&["CONFIG", "SET", "timeout", "7777"]).await, Resp::ok());
             assert_eq!(node.call(&["CONFIG", "REWRITE"]).await, Resp::ok());
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{CLUSTER, Flavour, ahead_of_other_tests};
+use portolan_tests::{CLUSTER, Flavour, ahead_of_other_tests, needs_kvrocks};
 use portolan_types::mode::Mode;
 use serde_json::json;
 use tokio::time::sleep;
@@ -53,8 +53,11 @@ impl Defect {
     }
 
     async fn harm(self, layout: Layout, mode: Mode, disturbance: Disturbance) -> Harm {
+        self.harm_to(System::Database(Flavour::Redis7, layout), mode, disturbance).await
+    }
+
+    async fn harm_to(self, system: System, mode: Mode, disturbance: Disturbance) -> Harm {
         ahead_of_other_tests();
-        let system = System::Database(Flavour::Redis7, layout);
         let schedule = Schedule { seed: 0, system, mode, disturbances: vec![disturbance] };
         judge(&schedule, Some(self)).await.unwrap_err()
     }
@@ -71,6 +74,15 @@ async fn a_manager_that_never_acts_loses_to_sentinel() {
 async fn a_command_to_a_watched_server_is_found() {
     let harm =
         Defect::ManagesWhatItWatches.harm(Layout::ReplicaSet, Mode::Watch, Disturbance::Edit).await;
+    assert_eq!(harm, Harm::ChangeWhileWatching);
+}
+
+/// Managing a cluster of Kvrocks sends it nothing but `CLUSTERX SETNODES`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_subcommand_that_changes_a_watched_kvrocks_is_found() {
+    needs_kvrocks!();
+    let system = System::Database(Flavour::Kvrocks, Layout::Sharded);
+    let harm = Defect::ManagesWhatItWatches.harm_to(system, Mode::Watch, Disturbance::Edit).await;
     assert_eq!(harm, Harm::ChangeWhileWatching);
 }
 

@@ -2,6 +2,7 @@
 //! Portolan. Its twin has no manager, Sentinel, the nodes' own elections, Patroni alone, or a fixed record.
 //!
 //! A [`world`] has [`database`] nodes, the servers of a [`name`], or [`postgres`]. The [`oracle`] compares what their [`clients`] got.
+//! [`containers`] draws replica sets as containers run them, whose servers forget their settings and swap their files.
 //! `PORTOLAN_FAULTS_RUNS` says how many seeds are played, from `PORTOLAN_FAULTS_SEED` on.
 
 #![allow(
@@ -12,6 +13,7 @@
 )]
 
 mod clients;
+mod containers;
 mod database;
 mod defects;
 mod member;
@@ -33,9 +35,19 @@ const AT_ONCE: usize = 5;
 
 #[test]
 fn whatever_disturbs_them_clients_are_no_worse_off_than_without_portolan() {
+    play_seeds(SYSTEMS.len() as u64, play);
+}
+
+#[test]
+fn in_containers_no_data_is_erased_and_no_second_master_takes_writes() {
+    play_seeds(AT_ONCE as u64, containers::play);
+}
+
+/// Plays the `usual` number of seeds, unless the environment says otherwise.
+fn play_seeds(usual: u64, play: fn(u64)) {
     ahead_of_other_tests();
     let first = number_in("PORTOLAN_FAULTS_SEED").unwrap_or(1);
-    let runs = number_in("PORTOLAN_FAULTS_RUNS").unwrap_or(SYSTEMS.len() as u64);
+    let runs = number_in("PORTOLAN_FAULTS_RUNS").unwrap_or(usual);
     let (seeds, failed) = (Mutex::new(first..first + runs), Mutex::new(vec![]));
     let next = || seeds.lock().next();
     thread::scope(|scope| {

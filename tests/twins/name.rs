@@ -117,9 +117,9 @@ impl Servers for Name {
         receipts.windows(2).filter(|pair| pair[0] != pair[1]).count()
     }
 
-    async fn reports_loss(&self, portolan: &Member) -> bool {
+    async fn loss_reports(&self, portolan: &Member) -> usize {
         let history = portolan.get(&format!("dns/zones/{ZONE}/history")).await;
-        history.contains(&format!("\"{}\"", self.network.address(1)))
+        history.matches(&format!("\"{}\"", self.network.address(1))).count()
     }
 
     async fn settings(&self) -> Settings {

@@ -32,7 +32,7 @@ pub(crate) async fn judge(schedule: &Schedule, defect: Option<Defect>) -> Result
         tokio::join!(World::start(system, Some(mode)), World::start(system, None));
     let mut reported = 0;
     for &disturbance in &schedule.disturbances {
-        let began = Instant::now();
+        let (began, reports_before) = (Instant::now(), ours.loss_reports().await);
         if let Some(defect) = defect {
             defect.before(&ours).await;
         }
@@ -67,8 +67,11 @@ pub(crate) async fn judge(schedule: &Schedule, defect: Option<Defect>) -> Result
             return Err(Harm::LongerOutage);
         }
         reported += lost;
-        if lost > 0 && !ours.reports_loss().await {
-            return Err(Harm::UnreportedLoss);
+        if lost > 0 {
+            ours.resume_portolan().await;
+            if ours.loss_reports().await == reports_before {
+                return Err(Harm::UnreportedLoss);
+            }
         }
         compare_changes(&ours, &twin, mode).await?;
     }

@@ -98,8 +98,8 @@ impl Servers for Postgres {
     }
 
     /// Portolan cannot count what Patroni's failover has lost, and reports only that failover.
-    async fn reports_loss(&self, portolan: &Member) -> bool {
-        portolan.get("timeline?subject=db").await.contains("\"failover\"")
+    async fn loss_reports(&self, portolan: &Member) -> usize {
+        portolan.get("timeline?subject=db").await.matches("\"failover\"").count()
     }
 
     async fn settings(&self) -> Settings {

@@ -40,7 +40,8 @@ pub(crate) trait Servers {
     fn patience(&self, disturbance: Disturbance) -> Duration;
     /// How much of what the clients were told no longer holds.
     async fn lost(&self, primary: u8, receipts: &[String]) -> usize;
-    async fn reports_loss(&self, portolan: &Member) -> bool;
+    /// How often Portolan has reported something that loses what clients were told.
+    async fn loss_reports(&self, portolan: &Member) -> usize;
     /// What Portolan must leave as it was, including the data of bystanders.
     async fn settings(&self) -> Settings;
 
@@ -106,9 +107,9 @@ impl World {
         self.servers.lost(self.primary, &self.clients.receipts()).await
     }
 
-    pub(crate) async fn reports_loss(&mut self) -> bool {
-        self.resume_portolan().await;
-        self.servers.reports_loss(self.portolan.as_ref().unwrap()).await
+    /// The number of reports so far. Only a member that runs can tell.
+    pub(crate) async fn loss_reports(&self) -> usize {
+        self.servers.loss_reports(self.portolan.as_ref().unwrap()).await
     }
 
     fn host(&self, victim: Victim) -> u8 {
@@ -213,7 +214,7 @@ impl World {
         }
     }
 
-    async fn resume_portolan(&mut self) {
+    pub(crate) async fn resume_portolan(&mut self) {
         if let Some(portolan) = self.portolan.as_mut().filter(|it| !it.daemon.is_running()) {
             portolan.daemon.start_ready().await;
             self.settle().await;

@@ -264,14 +264,22 @@ async fn kvrocks_with_an_emptied_directory_is_replaced_under_load() {
 
 #[tokio::test]
 async fn a_master_without_a_replica_that_returns_empty_is_counted() {
-    let damage = Damage::NoPersistence(Flavour::Redis7);
-    let forgetful = RedisOptions::new(Flavour::Redis7).with("appendonly", "no");
-    let mut scene = Scene::new(&forgetful, 1, 1).await;
-    scene.write(KEYS).await;
-    scene.probed().await;
-    damage.strike(&mut scene.nodes[0]).await;
-    assert_counts(&scene.trouble("writes-lost").await, KEYS);
-    assert_eq!(scene.missing().await, KEYS);
+    // A server that never saves is a cache, whose loss is an event and no trouble.
+    for (save, is_cache) in [("3600 1", false), ("", true)] {
+        let options =
+            RedisOptions::new(Flavour::Redis7).with("appendonly", "no").with("save", save);
+        let mut scene = Scene::new(&options, 1, 1).await;
+        scene.write(KEYS).await;
+        scene.probed().await;
+        Damage::NoPersistence(Flavour::Redis7).strike(&mut scene.nodes[0]).await;
+        if is_cache {
+            assert_counts(&scene.told("writes-lost").await, KEYS);
+            assert_eq!(scene.troubles("writes-lost").await, [""; 0]);
+        } else {
+            assert_counts(&scene.trouble("writes-lost").await, KEYS);
+        }
+        assert_eq!(scene.missing().await, KEYS);
+    }
 }
 
 /// The other masters have to vote for the replica, or to accept it without a vote.

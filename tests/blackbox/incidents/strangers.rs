@@ -1,9 +1,7 @@
 //! Another team's server gets the address of a node, with the same `dir`, as containers have. Or a node returns without its tag.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
-use std::{fs, io};
 
 use portolan_tests::needs_kvrocks;
 use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually};
@@ -20,21 +18,9 @@ fn with_snapshots(flavour: Flavour) -> RedisOptions {
     RedisOptions::standalone(flavour).with("appendonly", "no")
 }
 
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        match entry.file_type()?.is_dir() {
-            true => copy_folder(&entry.path(), &to.join(entry.file_name()))?,
-            false => drop(fs::copy(entry.path(), to.join(entry.file_name()))?),
-        }
-    }
-    Ok(())
-}
-
 /// Replaces the files of a node with those of another team, whose keys have the same names. Returns their contents.
 async fn give_to_another_team(node: &mut RedisServer) -> BTreeMap<String, String> {
-    let mut theirs = RedisServer::start(node.options().clone()).await;
+    let theirs = RedisServer::start(node.options().clone()).await;
     if theirs.options().cluster {
         let (id, addr) = ("f".repeat(40), theirs.addr().replace(':', " "));
         theirs.call(&["CLUSTERX", "SETNODEID", &id]).await;
@@ -46,13 +32,8 @@ async fn give_to_another_team(node: &mut RedisServer) -> BTreeMap<String, String
             "OK"
         );
     }
-    if theirs.flavour() != Flavour::Kvrocks {
-        theirs.call(&["SAVE"]).await;
-    }
     let contents = theirs.contents().await.unwrap();
-    theirs.kill();
-    node.wipe();
-    copy_folder(&theirs.data(), &node.data()).unwrap();
+    node.put_in_place(&theirs.back_up().await);
     node.restart().await;
     contents
 }
@@ -127,7 +108,7 @@ async fn a_node_that_is_removed_leaves_the_stranger_at_its_address_as_it_is() {
     assert!(!calls.contains("cmdstat_slaveof") && !calls.contains("cmdstat_config|set"), "{calls}");
 }
 
-/// A snapshot names its replication id. An append-only file does not, so a sample of its keys is compared.
+/// A snapshot names its replication id. An append-only file does not, and has the mark.
 #[tokio::test]
 async fn a_node_that_returns_with_its_data_and_without_its_tag_rejoins_by_itself() {
     for options in [with_snapshots(Flavour::Redis7), RedisOptions::standalone(Flavour::Valkey9)] {
@@ -183,7 +164,7 @@ async fn the_log_of_a_lone_kvrocks_tells_it_from_a_stranger() {
 }
 
 #[tokio::test]
-async fn a_sample_of_keys_tells_a_lone_redis_from_a_stranger_of_the_same_size() {
+async fn the_mark_tells_a_lone_redis_from_a_stranger_of_the_same_size() {
     let mut scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 1).await;
     scene.write(KEYS).await;
     scene.probed().await;
@@ -193,18 +174,16 @@ async fn a_sample_of_keys_tells_a_lone_redis_from_a_stranger_of_the_same_size() 
     scene.group.restart_all().await;
     scene.probed().await;
     scene.probed().await;
-    let ours = tempfile::tempdir().unwrap();
     scene.group.kill9_all();
     for n in 0..KEYS / 2 {
         scene.offer(0, &format!("unseen:{n}"), "value").await.unwrap();
     }
-    copy_folder(&scene.nodes[0].data(), ours.path()).unwrap();
+    let ours = scene.nodes[0].back_up().await;
     give_to_another_team(&mut scene.nodes[0]).await;
     scene.group.restart_all().await;
     scene.awaits_adoption(0).await;
 
-    scene.nodes[0].wipe();
-    copy_folder(ours.path(), &scene.nodes[0].data()).unwrap();
+    scene.nodes[0].put_in_place(&ours);
     scene.nodes[0].restart().await;
     scene.is_calm().await;
     scene.has_lost_nothing().await;

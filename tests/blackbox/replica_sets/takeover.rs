@@ -23,7 +23,10 @@ async fn sentinels_are_followed_and_warned_of_until_they_stop() {
     scene.answers(201, "POST", "/import", json!({"sentinel": {"addr": addr}})).await;
     assert_eq!(scene.statuses().await.unwrap().len(), 3);
     let settings = scene.client().get(&format!("{CLUSTER}/settings")).await.body;
-    assert!(settings.contains(r#""failover_after":120"#), "30 s are 120 probes: {settings}");
+    assert!(
+        settings.contains(r#""failover_after":121"#),
+        "30 s lie between 121 probes: {settings}"
+    );
     scene.set(json!({})).await;
     scene.warns("Sentinel", true).await;
     scene.write(20).await;

@@ -3,6 +3,7 @@
 //! The clients share no code with the daemon, so that the two can disagree.
 
 mod authority;
+mod backup;
 mod by_hand;
 mod client;
 mod flavour;
@@ -16,6 +17,7 @@ mod sentinel;
 mod server;
 
 pub use authority::NodeAuthority;
+pub use backup::DataBackup;
 pub use by_hand::redis_cluster_by_hand;
 pub use client::{ClusterClient, SetError};
 pub use flavour::{Flavour, lacks_kvrocks, lacks_redis_8, lacks_valkey_with_tls};

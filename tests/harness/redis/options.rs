@@ -39,6 +39,9 @@ pub enum ConfigFile {
     Regenerated,
     /// The first start writes the file, and from then on only the server changes it.
     Kept,
+    /// The server cannot write its file. Permissions would not stop root, so the file has the longest possible name,
+    /// which leaves no room for that of the temporary file.
+    ReadOnly,
 }
 
 /// How a server is started.
@@ -170,9 +173,16 @@ impl RedisOptions {
                 command.arg(format!("--{name}")).arg(value);
             }
         } else {
-            let file = home.join("server.conf");
-            if self.config_file == ConfigFile::Regenerated || !file.exists() {
-                let line = |(name, value): &(&str, String)| format!("{name} {value:?}\n");
+            let file = match self.config_file {
+                ConfigFile::ReadOnly => home.join("c".repeat(255)),
+                _ => home.join("server.conf"),
+            };
+            if self.config_file != ConfigFile::Kept || !file.exists() {
+                let line = |(name, value): &(&str, String)| match *name {
+                    // This setting takes two words.
+                    "replicaof" => format!("{name} {value}\n"),
+                    _ => format!("{name} {value:?}\n"),
+                };
                 let text: String = settings.iter().map(line).collect();
                 fs::write(&file, text).expect("write the configuration");
             }

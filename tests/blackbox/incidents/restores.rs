@@ -1,0 +1,128 @@
+//! An operator restores a replica set or a shard from a backup, as the manual says.
+
+use std::time::Duration;
+
+use portolan_tests::{Flavour, RedisOptions, needs_kvrocks};
+
+use crate::scene::{Scene, portolan, throughout};
+
+const KEYS: usize = 500;
+
+fn with_snapshots(options: RedisOptions) -> RedisOptions {
+    options.with("appendonly", "no").with("save", "3600 1")
+}
+
+/// Flushes the first shard, and puts a backup on its master while all its nodes are stopped.
+async fn follows_the_manual(mut scene: Scene) {
+    scene.write(KEYS).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+    let backup = scene.nodes[0].back_up().await;
+    scene.nodes[0].call(&["FLUSHALL"]).await;
+    scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+    scene.probed().await;
+
+    scene.nodes[1].shut_down().await;
+    scene.nodes[0].shut_down().await;
+    scene.nodes[0].put_in_place(&backup);
+    scene.nodes[0].restart().await;
+    portolan(&scene.group, &format!("node adopt ns/c {} --keep-data", scene.nodes[0].addr())).await;
+    scene.nodes[1].restart().await;
+
+    scene.is_copy(1, 0).await;
+    scene.is_calm().await;
+    scene.write(10).await;
+    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
+}
+
+#[tokio::test]
+async fn a_replica_set_is_restored() {
+    let (redis, valkey) =
+        (RedisOptions::standalone(Flavour::Redis7), RedisOptions::standalone(Flavour::Valkey9));
+    for options in [with_snapshots(redis).with_config_file(), valkey] {
+        follows_the_manual(Scene::replica_set(&options, 2).await).await;
+    }
+}
+
+#[tokio::test]
+async fn a_shard_is_restored() {
+    for options in
+        [with_snapshots(RedisOptions::new(Flavour::Redis7)), RedisOptions::new(Flavour::Valkey9)]
+    {
+        follows_the_manual(Scene::new(&options, 2, 2).await).await;
+    }
+}
+
+#[tokio::test]
+async fn kvrocks_is_restored() {
+    needs_kvrocks!();
+    follows_the_manual(Scene::replica_set(&RedisOptions::standalone(Flavour::Kvrocks), 2).await)
+        .await;
+    follows_the_manual(Scene::new(&RedisOptions::new(Flavour::Kvrocks), 2, 2).await).await;
+}
+
+/// Restores the master of a set without asking Portolan, after its replica has taken over.
+async fn restored_after_failover() -> Scene {
+    let options = with_snapshots(RedisOptions::standalone(Flavour::Redis7)).with_config_file();
+    let mut scene = Scene::replica_set(&options, 2).await;
+    scene.write(KEYS).await;
+    scene.all_follow(0).await;
+    let backup = scene.nodes[0].back_up().await;
+    scene.nodes[0].call(&["FLUSHALL"]).await;
+    scene.nodes[0].shut_down().await;
+    scene.nodes[0].put_in_place(&backup);
+    scene.is_master(0, 1).await;
+    scene.nodes[0].restart().await;
+    scene.is_read_only(0).await;
+    throughout(Duration::from_secs(2), async || {
+        assert_eq!(scene.nodes[0].keys().await.len(), KEYS)
+    })
+    .await;
+    scene
+}
+
+impl Scene {
+    pub(super) async fn is_read_only(&self, node: usize) {
+        self.until("the server is made read-only", async || {
+            let troubles = self.troubles("node-down").await.concat();
+            troubles.contains("was made read-only").then_some(()).ok_or(troubles)
+        })
+        .await;
+        let refusal = self.nodes[node].call(&["DEL", "absent"]).await.text();
+        assert!(refusal.contains("READONLY"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn a_restore_that_comes_after_the_failover_waits_for_the_operator() {
+    for (flag, master, keys) in [(" --keep-data", 0, KEYS), ("", 1, 0)] {
+        let scene = restored_after_failover().await;
+        portolan(&scene.group, &(scene.awaits_adoption(0).await + flag)).await;
+        scene.all_follow(master).await;
+        scene.is_calm().await;
+        assert_eq!(scene.nodes[master].keys().await.len(), keys);
+    }
+}
+
+#[tokio::test]
+async fn leaving_ends_a_quarantine_and_keeps_the_data() {
+    for command in ["node delete ns/c 0 ID", "cluster delete ns/c", "cluster set ns/c --mode watch"]
+    {
+        let scene = restored_after_failover().await;
+        let id = scene.shown(0).await["id"].as_str().unwrap().to_owned();
+        portolan(&scene.group, &command.replace("ID", &id)).await;
+        let restored = &scene.nodes[0];
+        assert_eq!(restored.call(&["DEL", "absent"]).await.text(), "0", "{command}");
+        assert_eq!(restored.keys().await.len(), KEYS, "{command}");
+        assert!(!restored.config("proc-title-template").await.contains("portolan"), "{command}");
+    }
+}
+
+#[tokio::test]
+async fn the_data_of_a_linked_replica_cannot_win() {
+    let scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    scene.all_follow(0).await;
+    let below = format!("/nodes/{}/adopt", scene.nodes[1].addr());
+    let refusal = scene.answers(409, "POST", &below, serde_json::json!({"keep_data": true})).await;
+    assert!(refusal.body.contains("put it on the master"), "{}", refusal.body);
+}
