@@ -9,13 +9,17 @@ mod escape;
 mod page;
 mod secret;
 
+use std::time::Duration;
+
 use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse, Response};
 use http::{StatusCode, header};
 use portolan_access::AuditEntry;
 use portolan_cocoa::DeploymentRole;
 use portolan_cocoa::wire::{NodeAnswer, NodeCall};
+use portolan_consensus::Consistency;
 use portolan_types::Joined as _;
+use tokio::time::timeout;
 
 pub use self::secret::ContractSecret;
 use crate::audited::Audited;
@@ -26,6 +30,9 @@ use crate::{ApiError, ApiState, Shared, json};
 
 /// The size limit of a request body. It fits any list of nodes and services.
 const BODY_LIMIT: usize = 4 << 20;
+/// How long `getClusterInfo` waits for the group's latest writes. Callers also use it to check that the member is
+/// alive, so it then answers with what the member has.
+const CATCH_UP: Duration = Duration::from_secs(1);
 const EXPECTED: &str = r#"{"cocoaSecret":"<secret>","cocoaBasic":{...}}"#;
 
 /// Builds an error response of the `/v1` API, which imitates the earlier DNS failover tool CocoaSyncer. It is used for
@@ -58,6 +65,11 @@ async fn answer_info(state: &ApiState, request: Request) -> Result<NodeAnswer, A
     let Some(call) = admitted(state, request).await? else {
         return Ok(NodeAnswer::new(NodeAnswer::WRONG_SECRET));
     };
+    // A caller that has just pushed a configuration must find it here.
+    let has_leader = state.member.leadership().borrow().leader.is_some();
+    if has_leader {
+        let _ = timeout(CATCH_UP, state.member.state(Consistency::Linearizable)).await;
+    }
     let mut cocoa_basic = portolan_cocoa::cluster_info(&state.steering).await?;
     let mut code = NodeAnswer::DONE;
     if portolan_cocoa::role(&state.steering).await? == DeploymentRole::Waiting {
