@@ -88,6 +88,8 @@ pub(crate) struct Findings {
     pub(crate) accepted: [Figures; 2],
     /// The same for the slots that have moved.
     pub(crate) moved: [Figures; 2],
+    /// Whether Portolan has warned that the announced size is an estimate, as it does when measuring takes too long.
+    pub(crate) is_size_estimated: bool,
     /// `None` if the move has not started.
     pub(crate) account: Option<Account>,
 }
@@ -225,8 +227,10 @@ fn the_account_is_true(scenario: &Scenario, found: &Findings) -> Option<Harm> {
     let is_state_true = account.state == "cancelled" || (account.state == "done" && is_complete);
     // After a death, nobody knows how many keys of the interrupted step had arrived.
     let slack = KEYS_SLACK + if scenario.disturbance.kills() { STEP_KEYS } else { 0 };
+    let size_slack =
+        KEYS_SLACK + if found.is_size_estimated { found.accepted[1].keys / 10 } else { 0 };
     let is_true = is_state_true
-        && account.size.is_some_and(|size| size.agrees_with(found.accepted, KEYS_SLACK))
+        && account.size.is_some_and(|size| size.agrees_with(found.accepted, size_slack))
         && account.moved.is_some_and(|moved| moved.agrees_with(found.moved, slack));
     let (accepted, moved) = (found.accepted, found.moved);
     let evidence = || format!("{account:?}, but clients had {accepted:?}, and {moved:?} moved");

@@ -77,6 +77,7 @@ pub(crate) async fn play(testbed: &mut Testbed, defect: Option<Defect>) -> Findi
         stranded,
         accepted: size(&moving.accepted),
         moved: size(&moved),
+        is_size_estimated: moving.warnings.iter().any(|it| it.contains("the sizes are estimates")),
         account: account.map(|(state, moved)| Account { state, size: moving.announced, moved }),
         refusals: moving.refusals,
         out_of_memory: writes.out_of_memory,
