@@ -299,3 +299,28 @@ async fn one_of_three_redis_shards_is_saved_twice_in_a_row() {
         scene.has_lost_nothing().await;
     }
 }
+
+/// The link breaks with the first packet that gets through, and the replica then connects to the empty master at once.
+/// The seed 143620 of the clusters' faults has lost a whole shard in this way.
+#[tokio::test]
+async fn a_replica_that_still_believes_in_its_link_takes_over_from_an_emptied_master() {
+    for flavour in [Flavour::Redis7, Flavour::Valkey9] {
+        let options =
+            RedisOptions::new(flavour).with("appendonly", "no").with("repl-timeout", "600");
+        let options = RedisOptions { node_timeout_ms: 600_000, ..options };
+        let (mut scene, network) = Scene::on_own_hosts(&options, KEYS).await;
+        network.cut(1, 2);
+        scene.daemon().pause();
+        scene.nodes[0].restart().await;
+        assert_eq!(scene.nodes[1].info("master_link_status").await.as_deref(), Some("up"));
+        scene.daemon().resume();
+        scene
+            .until("the replica takes over", async || {
+                scene.nodes[1].follows().await.map_or(Ok(()), Err)
+            })
+            .await;
+        network.mend(1, 2);
+        scene.is_copy(0, 1).await;
+        assert_eq!(scene.missing().await, 0);
+    }
+}

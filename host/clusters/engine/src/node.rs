@@ -301,6 +301,12 @@ impl Probe {
         both.is_none_or(|(ours, theirs)| ours.id == theirs.id)
     }
 
+    /// Whether this replica is linked to that very process of its master. A replica that is cut off believes in its link
+    /// to an earlier process, until a packet gets through.
+    pub fn replicates(&self, master: &Self) -> bool {
+        self.is_linked && self.shares_history_with(master)
+    }
+
     /// Whether this replica has all writes of its master. After a restart of the master, this is false until the
     /// replica has resynchronised, because their offsets cannot be compared before that.
     pub fn has_caught_up_with(&self, master: &Self) -> bool {

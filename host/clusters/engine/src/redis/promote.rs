@@ -157,7 +157,8 @@ impl Redis {
             Err(NodeError::Loading) => true,
             theirs => !ours.shares_history_with(&theirs?),
         };
-        if !ours.is_linked && has_restarted {
+        // The replica may still believe in its link to the old process, if no packet has told it of that one's end.
+        if has_restarted {
             // Keep the replica from reconnecting during the failover. Otherwise the restarted master could overwrite
             // the replica's data with a full copy before the election ends.
             let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
