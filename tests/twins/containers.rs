@@ -255,12 +255,7 @@ impl<'a> ReplicaSet<'a> {
 async fn fill(server: &RedisServer, prefix: &str) {
     let words = (0..KEYS).flat_map(|it| [format!("{prefix}:{it}"), "value".to_owned()]);
     let words = Vec::from_iter(["MSET".to_owned()].into_iter().chain(words));
-    // A full cache refuses writes while the buffers of its replicas take more memory than it can evict.
-    eventually("the server takes the keys", async || {
-        let reply = server.call(&Vec::from_iter(words.iter().map(String::as_str))).await;
-        (reply == Resp::ok()).then_some(()).ok_or_else(|| reply.text())
-    })
-    .await;
+    assert_eq!(server.call(&Vec::from_iter(words.iter().map(String::as_str))).await, Resp::ok());
 }
 
 async fn takes_writes(server: &RedisServer) -> bool {

@@ -104,6 +104,8 @@ impl Draw {
             return options;
         }
         let options = options.with("maxmemory", "6mb").with("maxmemory-policy", "volatile-lru");
+        // The replication backlog counts towards the limit, and Valkey's default alone would exceed it.
+        let options = options.with("repl-backlog-size", "1mb");
         match self.persistence {
             Persistence::Log => options.with("appendfsync", "everysec"),
             Persistence::Snapshots => options.with("appendonly", "no").with("save", "3 1"),
