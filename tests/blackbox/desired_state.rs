@@ -354,7 +354,8 @@ async fn rights_are_checked_first(git: &mut Repository, group: &Cluster) {
 async fn a_new_group_imports_the_databases_of_an_export_or_says_why_not() {
     let sharded = RedisOptions::new(Flavour::Valkey9).with_password(SECRET);
     let mut old = RealStage::small(&sharded, 1, 2).await;
-    let single = RedisServer::start_many(1, &RedisOptions::standalone(Flavour::Valkey9)).await;
+    let cache = RedisOptions::standalone(Flavour::Valkey9).with("appendonly", "no");
+    let single = RedisServer::start_many(1, &cache).await;
     let mut git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
     git.run(&old.group, "cluster import typo/cache --nodes 127.0.0.1:1", 1).await;
     git.run(&old.group, &format!("cluster import prod/cache --nodes {}", single[0].addr()), 0)
@@ -373,10 +374,14 @@ async fn a_new_group_imports_the_databases_of_an_export_or_says_why_not() {
     git.set("CLUSTER_NS_C_IMPORT_PASSWORD", "wrong");
     assert!(git.run(&new, "apply all.yaml", 2).await.1.contains("cannot import it"));
     git.set("CLUSTER_NS_C_IMPORT_PASSWORD", SECRET);
-    git.run(&new, "diff all.yaml", 6).await;
+    let warning = format!("prod/cache: at {}, `appendonly` is off", single[0].addr());
+    let (_, said) = git.run(&new, "diff all.yaml", 6).await;
+    assert!(said.contains(&warning), "{said}");
     assert_eq!(git.run(&new, "namespace list", 0).await.0, "");
 
-    git.run(&new, "apply all.yaml", 0).await;
+    let (_, said) = git.run(&new, "apply all.yaml", 0).await;
+    assert_eq!(said.matches(&warning).count(), 1, "{said}");
+    assert!(said.contains("proc-title-template"), "{said}");
     git.run(&new, "diff all.yaml", 0).await;
     let nodes = git.run(&new, "node list", 0).await.0;
     assert!(old.nodes.iter().chain(&single).all(|it| nodes.contains(&it.addr())), "{nodes}");

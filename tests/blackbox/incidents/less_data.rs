@@ -324,3 +324,34 @@ async fn a_replica_that_still_believes_in_its_link_takes_over_from_an_emptied_ma
         assert_eq!(scene.missing().await, 0);
     }
 }
+
+/// A new leader has not seen the master end, so only its probes can tell that the link is a dead one.
+#[tokio::test]
+async fn a_replica_that_still_believes_in_its_link_is_kept_from_an_emptied_master() {
+    let options = RedisOptions::new(Flavour::Redis7)
+        .with("appendonly", "no")
+        .with("repl-timeout", "600")
+        .with("repl-diskless-sync-delay", "0");
+    let options = RedisOptions { node_timeout_ms: 600_000, ..options };
+    let (mut scene, network) = Scene::on_own_hosts(&options, KEYS).await;
+    scene.set(json!({"automatic_failover": false})).await;
+    scene.probed().await;
+    let keys = scene.nodes[0].keys().await.len();
+    network.cut(1, 2);
+    scene.group.kill9_all();
+    scene.nodes[0].restart().await;
+    assert_eq!(scene.nodes[1].info("master_link_status").await.as_deref(), Some("up"));
+    scene.group.restart_all().await;
+    scene.told("failover-refused").await;
+    scene
+        .until("the replica is held", async || {
+            let password = scene.nodes[1].config("masterauth").await;
+            (!password.is_empty()).then_some(()).ok_or(password)
+        })
+        .await;
+    network.mend(1, 2);
+    throughout(Duration::from_secs(3), async || {
+        assert_eq!(scene.nodes[1].keys().await.len(), keys);
+    })
+    .await;
+}

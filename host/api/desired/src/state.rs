@@ -1,5 +1,6 @@
 //! The entry point for exporting, diffing and applying the desired state.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -198,16 +199,18 @@ impl DesiredState {
         if expect.is_some_and(|it| it != plan.diff.fingerprint) {
             return Err(DesiredError::Outdated);
         }
-        let mut notes = Vec::new();
+        let mut notes = std::mem::take(&mut *rehearsal.notes.lock());
         if applies {
             let writer = self.context(who, reach, false)?;
             Box::pin(commit(&writer, &steps)).await?;
-            notes.append(&mut writer.notes.lock());
+            notes = std::mem::take(&mut writer.notes.lock());
             let (changes, fingerprint) = (plan.diff.changes.len(), &plan.diff.fingerprint);
             tracing::info!(by = %who.name(), changes, %fingerprint, "desired state applied");
         }
         drop(steps);
-        plan.diff.notes.extend(notes);
+        // The rehearsal may have tried a step several times.
+        let mut said = BTreeSet::new();
+        plan.diff.notes.extend(notes.into_iter().filter(|it| said.insert(it.clone())));
         plan.diff.obstacles.truncate(MOST_PROBLEMS);
         Ok(plan.diff)
     }

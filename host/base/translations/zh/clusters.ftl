@@ -136,6 +136,7 @@ cluster-left-without-majority-masters = 集群将失去多数主节点
 cluster-left-writable-again = { $addr } 此前是只读的，现已带着自己的数据重新接受写入；请勿让主节点的客户端连到它
 cluster-limit-disk = 磁盘
 cluster-line-for-generated-configuration = 如果服务器的配置在每次启动时重新生成，请加入这一行：`{ $line }`，Portolan 靠它识别这些服务器。
+cluster-loading-first-copy = { $addr } 仍在加载它的第一份完整副本；加载完成后由 Leader 完成它的设置
 cluster-log-not-noted-yet = 尚未保存分片 { $from } 的任何日志条目，其主节点重启后要靠该条目来识别
 cluster-log-shows-more = 这是 { $addr } 的日志显示的数量，不含之前已统计的写入
 cluster-made-by-migration = 由迁移任务 { $id } 执行

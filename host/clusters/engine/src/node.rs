@@ -193,6 +193,9 @@ pub struct Probe {
     pub role: Role,
     /// Whether the node is a replica that has copied its master's data and receives each write.
     pub is_linked: bool,
+    /// Whether the replica reports a link that does not lead to its master's present process. Only a comparison with
+    /// the master's probe shows that, and `is_linked` is then false.
+    pub has_other_link: bool,
     /// Seconds since a replica last heard from its master.
     pub last_contact_s: Option<u64>,
     /// The node's position in the replication history (sequence number or replication offset); grows with each write.
@@ -263,6 +266,7 @@ impl Probe {
             cluster_state,
             role,
             is_linked: role == Role::Slave,
+            has_other_link: false,
             last_contact_s: None,
             sequence,
             last_write: None,
@@ -299,12 +303,6 @@ impl Probe {
     pub fn shares_history_with(&self, other: &Self) -> bool {
         let both = self.lineage.as_ref().zip(other.lineage.as_ref());
         both.is_none_or(|(ours, theirs)| ours.id == theirs.id)
-    }
-
-    /// Whether this replica is linked to that very process of its master. A replica that is cut off believes in its link
-    /// to an earlier process, until a packet gets through.
-    pub fn replicates(&self, master: &Self) -> bool {
-        self.is_linked && self.shares_history_with(master)
     }
 
     /// Whether this replica has all writes of its master. After a restart of the master, this is false until the

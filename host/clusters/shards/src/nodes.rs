@@ -223,6 +223,28 @@ impl Nodes {
         timeout(patience, answer).await.unwrap_or_else(|_| Err(NodeError::timed_out(patience)))
     }
 
+    /// How many write commands a node's process has executed.
+    pub(crate) async fn writes_since_start(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<u64, NodeError> {
+        let (engine, access) = self.reach(cluster, node)?;
+        Ok(self.in_time(cluster, engine.since_start(&access)).await?.writes)
+    }
+
+    /// The digest of an entry in a Kvrocks node's log, or `None` if the log lacks that entry. With `process`, only that
+    /// process is asked.
+    pub(crate) async fn log_digest(
+        &self,
+        cluster: &Cluster,
+        (node, process): (&Node, Option<String>),
+        sequence: u64,
+    ) -> Result<Option<String>, NodeError> {
+        let (engine, access) = self.reach(cluster, node)?;
+        self.in_time(cluster, engine.digest_at(&NodeAccess { process, ..access }, sequence)).await
+    }
+
     /// Probes all nodes at once. The results are in the order of [`Cluster::nodes`].
     pub(crate) async fn probe_all(&self, cluster: &Cluster) -> Vec<ProbeResult> {
         self.probe_but(cluster, &BTreeSet::new()).await
@@ -245,6 +267,7 @@ impl Nodes {
         });
         let mut seen = join_all(probes).await;
         self.detect_impostors(cluster, &mut seen).await;
+        identity::detect_other_links(cluster, &mut seen);
         seen
     }
 

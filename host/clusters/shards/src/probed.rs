@@ -13,6 +13,12 @@ pub(crate) const KEY_BYTES: u64 = 7;
 /// The result of probing a node.
 pub(crate) type ProbeResult = Result<Probe, NodeError>;
 
+/// Whether a replica of a replica set is configured with its master's address, but is linked to another server. This
+/// happens when the master's host name has moved and the replica's old connection stays open.
+pub(crate) fn copies_another(replica: &Probe) -> bool {
+    replica.has_other_link && replica.follows.is_some()
+}
+
 /// A shard, and what its nodes have answered.
 #[derive(Clone, Copy)]
 pub struct ProbedShard<'a> {
@@ -81,22 +87,6 @@ impl<'a> ProbedShard<'a> {
         let on_their_way = master.sequence.abs_diff(replica.sequence) / KEY_BYTES;
         let missing = theirs.lasting_keys().saturating_sub(ours.lasting_keys() + on_their_way);
         replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
-    }
-
-    /// Whether a replica is replicating from a server other than its master, although it is configured with its
-    /// master's address. This happens when the master's host name has moved to a new IP address and the replica's old
-    /// connection stays open.
-    pub(crate) fn copies_another(self, replica: &Probe) -> bool {
-        let master = self.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
-        let is_foreign = replica
-            .lineage
-            .as_ref()
-            .zip(master)
-            .is_some_and(|(ours, theirs)| !ours.is_related_to(theirs));
-        replica.is_linked
-            && replica.follows.is_some()
-            && !self.shard.is_left_by(replica)
-            && is_foreign
     }
 
     /// The nodes that are stored as replicas, with their probes.

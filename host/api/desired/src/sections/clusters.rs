@@ -166,8 +166,8 @@ impl Section for Clusters {
             let mode = cluster.mode.unwrap_or_default();
             shards.provisioner.check_mode(mode)?;
             let note = |report: Option<PushReport>| {
-                let warnings = report.into_iter().flat_map(|it| it.warnings);
-                context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
+                let advice = report.into_iter().flat_map(|it| [it.warnings, it.notes]).flatten();
+                context.notes.lock().extend(advice.map(|it| format!("{}: {it}", change.name)));
             };
             // The order matters, because Portolan must not manage the nodes while their credentials are being replaced.
             // So a switch to watch-only mode comes before the change of credentials, and a switch to managed mode comes
@@ -181,7 +181,9 @@ impl Section for Clusters {
                     return Ok(());
                 }
                 let tls = tls::wanted(before, after, false)?;
-                import::run(context, (namespace, name), (seeds, after), tls, mode).await?;
+                note(Some(
+                    import::run(context, (namespace, name), (seeds, after), tls, mode).await?,
+                ));
             } else if differs("import") || has_new(import::PASSWORD) {
                 import::set_login(context, (namespace, name), &seeds, [before, after]).await?;
             }

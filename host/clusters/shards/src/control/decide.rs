@@ -135,6 +135,9 @@ pub(super) struct RoundPlan {
     failed_successors: Vec<NodeId>,
     /// Replicas that may have made a full copy of their master after that master lost data.
     spoilt_copies: Vec<NodeId>,
+    /// The restarted masters of Redis or Valkey clusters that this plan replaces, each with its shard's index and the
+    /// writes that it has accepted so far. They have to be fenced, and those writes reported as lost.
+    pub(super) uncounted: Vec<(usize, Node, u64)>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next probe rounds should come quickly.
     pub(super) is_urgent: bool,
@@ -154,6 +157,7 @@ impl RoundPlan {
             undecided: vec![],
             failed_successors: vec![],
             spoilt_copies: vec![],
+            uncounted: vec![],
             repairs: vec![],
             is_urgent: false,
         }

@@ -39,9 +39,7 @@ impl Marker {
         health: &ProbeHistory,
         files: &mut FileTracker,
     ) -> Option<()> {
-        let is_ours = !cluster.mode.is_sharded() && !cluster.is_watched;
-        let shard =
-            cluster.probed(seen).next().filter(|_| is_ours && nodes.store.is_at_level_5())?;
+        let shard = markable(cluster, seen).filter(|_| nodes.store.is_at_level_5())?;
         let (master, seen) = shard.master()?;
         if self.task.is_some() {
             drop(self.task.take_if(|it| it.is_finished())?);
@@ -89,15 +87,10 @@ impl Marker {
         probe: &Probe,
         durability: Durability,
     ) -> Option<Option<DataMark>> {
-        let present = durability.mark;
-        if shard.cluster.settings.mark_data == Some(false) {
-            return present.map(|_| None);
-        }
-        let Some(mark) = present.filter(|it| it.set == set) else {
-            // Another set's mark is always replaced, because it would make these servers foreign.
-            let is_due = present.is_some() || is_needed(shard, set, probe, durability);
+        let is_wanted = shard.cluster.settings.mark_data != Some(false);
+        let Some(mark) = durability.mark.filter(|it| is_wanted && it.set == set) else {
             let generation = self.current.map_or(0, |(it, ..)| it.generation) + 1;
-            return is_due.then_some(Some(DataMark { set, generation }));
+            return first_change(shard, DataMark { set, generation }, probe, durability);
         };
         let state = (probe.written(), probe.lineage.as_ref().and_then(|it| it.log_bytes));
         self.current.take_if(|(it, ..)| *it != mark);
@@ -112,18 +105,37 @@ impl Marker {
 impl Nodes {
     /// Writes the first mark of a replica set that has just come under management, so that its data has the mark
     /// when the request is answered. The probe rounds try again if this fails.
-    pub(crate) async fn mark_first(&self, cluster: &Cluster) -> Option<()> {
-        let set = cluster.tag.filter(|_| !cluster.is_watched)?;
-        let seen = self.probe_all(cluster).await;
-        let shard = cluster.probed(&seen).next()?;
+    pub(crate) async fn mark_first(&self, cluster: &Cluster, seen: &[ProbeResult]) -> Option<()> {
+        let (shard, set) = markable(cluster, seen).zip(cluster.tag)?;
         let (master, seen) = shard.master()?;
         let probe = seen.as_ref().ok().filter(|it| it.is_unfenced_master())?;
         let (engine, access) = self.reach(cluster, master).ok()?;
         let durability = self.in_time(cluster, engine.durability(&access)).await.ok();
         let durability = durability.filter(|it| it.can_be_marked)?;
-        let mark = Marker::default().change(shard, set, probe, durability)?;
+        let mark = first_change(shard, DataMark { set, generation: 1 }, probe, durability)?;
         self.in_time(cluster, self.door(cluster).mark_data(master, mark)).await.ok()
     }
+}
+
+/// The one shard of a replica set that Portolan manages.
+fn markable<'a>(cluster: &'a Cluster, seen: &'a [ProbeResult]) -> Option<ProbedShard<'a>> {
+    cluster.probed(seen).next().filter(|_| !cluster.mode.is_sharded() && !cluster.is_watched)
+}
+
+/// Like [`Marker::change`], except that a mark of this replica set is not renewed. `mark` is the one to write.
+fn first_change(
+    shard: ProbedShard<'_>,
+    mark: DataMark,
+    probe: &Probe,
+    durability: Durability,
+) -> Option<Option<DataMark>> {
+    let is_due = match durability.mark {
+        present if shard.cluster.settings.mark_data == Some(false) => return present.map(|_| None),
+        // Another set's mark is always replaced, because it would make these servers foreign.
+        Some(present) => present.set != mark.set,
+        None => is_needed(shard, mark.set, probe, durability),
+    };
+    is_due.then_some(Some(mark))
 }
 
 fn is_needed(shard: ProbedShard<'_>, set: SetTag, probe: &Probe, durability: Durability) -> bool {

@@ -236,7 +236,7 @@ impl Observer<'_> {
             return None;
         }
         let deadline = Instant::now() + KEY_COMPARISON;
-        let parted = shard.answering().filter(|(_, it)| !it.replicates(probe));
+        let parted = shard.answering().filter(|(_, it)| !it.is_linked);
         let compared = Vec::from_iter(parted.map(|(node, theirs)| async {
             let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
             // Stop the replica's replication, so that it cannot copy its master during the comparison.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{EngineKind, Lineage, NodeAccess, NodeId, PING_BYTES, Probe, Role};
+use portolan_engine::{EngineKind, Lineage, NodeId, PING_BYTES, Probe, Role};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -207,14 +207,16 @@ impl StoredReadings {
                 found.extend(lineage.ids().map(|id| (shard.id, id.clone())));
             } else if sequence > 1 && self.marked.get(&shard.id).is_none_or(is_due) {
                 asked.push(async move {
-                    let (engine, access) = nodes.reach(cluster, master).ok()?;
-                    let access = NodeAccess { process: reading.process.clone(), ..access };
-                    let digest = nodes.in_time(cluster, engine.digest_at(&access, sequence)).await;
-                    Some((shard.id, reading, digest))
+                    let process = reading.process.clone();
+                    (
+                        shard.id,
+                        reading,
+                        nodes.log_digest(cluster, (master, process), sequence).await,
+                    )
                 });
             }
         }
-        for (shard, reading, digest) in join_all(asked).await.into_iter().flatten() {
+        for (shard, reading, digest) in join_all(asked).await {
             let (pause, sequence) = match digest {
                 Ok(Some(_)) => (MARK_EVERY, Some(reading.sequence)),
                 Ok(None) => (EVERY, Some(reading.sequence)),

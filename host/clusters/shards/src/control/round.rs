@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::confirmations::Confirmations;
-use super::decide::{Repair, RoundInputs, decide, watch};
+use super::decide::{Repair, RoundInputs, decide, taken_since_start, watch};
 use super::exit_watchers::ExitWatchers;
 use super::files::FileTracker;
 use super::health::{ProbeHistory, RECHECK};
@@ -28,7 +28,7 @@ use super::votes::VoteRequests;
 use super::what_if::WhatIf;
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
-use crate::model::{Cluster, Shard};
+use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
@@ -281,7 +281,11 @@ impl<'a> Rounds<'a> {
         self.nodes.lags.record(self.cluster_ref, &probed.document, &observation.seen, began_ms);
         let mut result = Ok(());
         if plan.cluster != stored.document || !plan.events.is_empty() {
-            self.hold_successors(&stored.document, &plan.cluster, &observation.seen).await;
+            let ((), lost) = tokio::join!(
+                self.hold_successors(&stored.document, &plan.cluster, &observation.seen),
+                self.count_lost_writes(&stored.document, &plan.uncounted)
+            );
+            plan.events.extend(lost);
             match self.commit(&stored, &plan.cluster, &plan.events).await {
                 Ok(after) => stored = after,
                 Err(error) => {
@@ -340,6 +344,22 @@ impl<'a> Rounds<'a> {
         });
         // The successor's topology holds it too, so a failure here only leaves it exposed for a moment longer.
         join_all(Vec::from_iter(successors.map(|node| self.holder.hold(before, node)))).await;
+    }
+
+    /// Fences restarted masters that are about to be replaced, and reports the writes that they have accepted since their
+    /// start. Without the fence, they would accept more while the failover is being stored.
+    async fn count_lost_writes(
+        &self,
+        cluster: &Cluster,
+        uncounted: &[(usize, Node, u64)],
+    ) -> Vec<NewEvent> {
+        let counted = uncounted.iter().map(|(index, master, so_far)| async move {
+            // The first count stands if the master refuses the fence or has ended again.
+            let _ = self.nodes.in_time(cluster, self.holder.fence(cluster, master)).await;
+            let writes = self.nodes.writes_since_start(cluster, master).await;
+            taken_since_start(*index, master, writes.unwrap_or(0).max(*so_far))
+        });
+        join_all(Vec::from_iter(counted)).await.into_iter().flatten().collect()
     }
 
     /// Caches the results of a probe round. They are used to answer Sentinel clients and to predict the effect of a

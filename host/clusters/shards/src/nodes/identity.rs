@@ -116,6 +116,27 @@ impl Nodes {
     }
 }
 
+/// Corrects the probes of replicas that report a link, but do not have their master's replication id. A replica that is
+/// cut off believes in its link to an earlier process, and one may stay with the server that once had its master's host
+/// name. `seen` is in the order of [`Cluster::nodes`].
+pub(super) fn detect_other_links(cluster: &Cluster, mut seen: &mut [ProbeResult]) {
+    for shard in &cluster.shards {
+        let Some((own, rest)) = seen.split_at_mut_checked(shard.nodes.len()) else {
+            return;
+        };
+        seen = rest;
+        let at = shard.nodes.iter().position(|it| it.role == Role::Master);
+        let master = at.and_then(|at| own[at].as_ref().ok()?.lineage.as_ref());
+        let Some(history) = master.map(|it| it.id.clone()) else {
+            continue;
+        };
+        for probe in own.iter_mut().flatten().filter(|it| it.is_linked && !shard.is_left_by(it)) {
+            probe.has_other_link = probe.lineage.as_ref().is_some_and(|it| it.id != history);
+            probe.is_linked = !probe.has_other_link;
+        }
+    }
+}
+
 /// Fills in the node id and topology version in a probe result. This is for replica sets that Portolan only watches,
 /// where it cannot store these values on the servers. The server is identified by its data directory instead. That
 /// check is weak, but a mistake does no harm because Portolan only reads from the server.

@@ -13,15 +13,22 @@ use crate::control::DataReading;
 /// A node that was not probed for this long may be forgotten.
 const UNUSED: Duration = Duration::from_secs(24 * 3_600);
 
+/// A fact about a process that holds for its whole life, although its later writes could hide it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Finding {
+    /// Its Kvrocks log differs from the shard's.
+    OtherLog,
+    /// It has started from other files than the node had written.
+    Restored,
+}
+
 struct KnownProcess {
     /// The node's last probe result. Only answers from a server that is confirmed to be this node count.
     reading: Option<DataReading>,
     /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
-    /// The id of a process at the node's address whose Kvrocks log was found to differ from the shard's.
-    refuted: Option<String>,
-    /// The id of a process that was found to have started from other files than the node had written.
-    restored: Option<String>,
+    /// The id of the last process at the node's address about which each finding was made.
+    findings: HashMap<Finding, String>,
     /// When the node last answered.
     answered_at: Option<Instant>,
     used_at: Instant,
@@ -59,20 +66,13 @@ impl KnownProcesses {
         self.with(id, |known| Some(known.answered_at?.elapsed()))
     }
 
-    pub(super) fn note_restored(&self, id: &NodeId, probe: &Probe) {
-        self.with(id, |known| known.restored = probe.process.clone());
+    pub(super) fn note(&self, id: &NodeId, probe: &Probe, finding: Finding) {
+        self.with(id, |known| known.findings.extend(probe.process.clone().map(|it| (finding, it))));
     }
 
-    pub(super) fn was_restored(&self, id: &NodeId, probe: &Probe) -> bool {
-        self.with(id, |known| known.restored.is_some() && known.restored == probe.process)
-    }
-
-    pub(super) fn refute(&self, id: &NodeId, probe: &Probe) {
-        self.with(id, |known| known.refuted = probe.process.clone());
-    }
-
-    pub(super) fn is_refuted(&self, id: &NodeId, probe: &Probe) -> bool {
-        self.with(id, |known| known.refuted.is_some() && known.refuted == probe.process)
+    pub(super) fn has(&self, id: &NodeId, probe: &Probe, finding: Finding) -> bool {
+        let is_this = |process: &String| probe.process.as_ref() == Some(process);
+        self.with(id, |known| known.findings.get(&finding).is_some_and(is_this))
     }
 
     fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
@@ -81,8 +81,7 @@ impl KnownProcesses {
         let known = all.entry(id.clone()).or_insert(KnownProcess {
             reading: None,
             first_history: None,
-            refuted: None,
-            restored: None,
+            findings: HashMap::new(),
             answered_at: None,
             used_at,
         });

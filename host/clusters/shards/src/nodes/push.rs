@@ -54,6 +54,7 @@ impl PushReport {
     pub(crate) fn and(mut self, later: Self) -> Self {
         self.reached.extend(later.reached);
         self.failed.extend(later.failed);
+        self.notes.extend(later.notes);
         self
     }
 }
@@ -71,6 +72,11 @@ impl Unreached {
         tracing::warn!(addr = %unreached.addr, reason = %unreached.reason, "a node did not get its topology");
         unreached
     }
+}
+
+fn is_loading_first_copy(node: &Node, error: &ShardsError) -> bool {
+    let is_new = node.role == Role::Slave && node.synced_at == 0;
+    is_new && matches!(error, ShardsError::Node { error: NodeError::Loading, .. })
 }
 
 impl Nodes {
@@ -106,16 +112,8 @@ impl Nodes {
         let nodes = cluster.nodes().map(|(_, node)| node);
         let nodes = nodes.filter(|node| is_selected(node) && !cluster.is_watched);
         let (appointed, others): (Vec<&Node>, Vec<&Node>) = nodes.partition(|it| it.is_appointed());
-        let mut results = self.push_each(cluster_ref, desired, appointed, force).await;
-        results.extend(self.push_each(cluster_ref, desired, others, force).await);
-        let mut push = PushReport { version: cluster.version, ..PushReport::default() };
-        for pushed in results {
-            match pushed {
-                Ok(addr) => push.reached.push(addr),
-                Err(unreached) => push.failed.push(unreached),
-            }
-        }
-        push
+        let first = self.push_each(cluster_ref, desired, appointed, force).await;
+        first.and(self.push_each(cluster_ref, desired, others, force).await)
     }
 
     /// Sends the topology to a node. Retries for a while if the node is a new replica that is still loading its first
@@ -127,13 +125,10 @@ impl Nodes {
         node: &Node,
         force: bool,
     ) -> Result<Pushed, ShardsError> {
-        let is_new = node.role == Role::Slave && node.synced_at == 0;
         let deadline = Instant::now() + FIRST_COPY.1;
         loop {
             match self.push(cluster_ref, desired, node, force).await {
-                Err(ShardsError::Node { error: NodeError::Loading, .. })
-                    if is_new && Instant::now() < deadline =>
-                {
+                Err(error) if is_loading_first_copy(node, &error) && Instant::now() < deadline => {
                     sleep(FIRST_COPY.0).await
                 }
                 pushed => return pushed,
@@ -147,8 +142,8 @@ impl Nodes {
         desired: &DesiredTopology,
         nodes: Vec<&Node>,
         force: bool,
-    ) -> Vec<Result<NodeAddr, Unreached>> {
-        let pushes = nodes.into_iter().map(|node| {
+    ) -> PushReport {
+        let pushes = nodes.iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
                     // Skip a node that is marked as needing a full resync. The leader must first probe the node to see
@@ -158,16 +153,24 @@ impl Nodes {
                         "node {addr} has to be resynchronised",
                         addr = node.addr
                     );
-                    return Err(Unreached::new(node, ShardsError::Conflict(text)));
+                    return Err(ShardsError::Conflict(text));
                 }
-                let pushed = self.push_after_first_copy(cluster_ref, desired, node, force);
-                match pushed.await {
-                    Ok(_) => Ok(node.addr.clone()),
-                    Err(error) => Err(Unreached::new(node, error)),
-                }
+                self.push_after_first_copy(cluster_ref, desired, node, force).await
             }
         });
-        join_all(pushes).await
+        let mut report = PushReport { version: desired.cluster.version, ..PushReport::default() };
+        for (node, pushed) in nodes.iter().zip(join_all(pushes).await) {
+            match pushed {
+                Ok(_) => report.reached.push(node.addr.clone()),
+                Err(error) if is_loading_first_copy(node, &error) => report.notes.push(message!(
+                    "cluster-loading-first-copy",
+                    "{addr} is still loading its first copy; the leader completes its set-up afterwards",
+                    addr = node.addr
+                )),
+                Err(error) => report.failed.push(Unreached::new(node, error)),
+            }
+        }
+        report
     }
 
     /// Sends a topology to one node.
@@ -211,12 +214,15 @@ impl Nodes {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
         };
-        let theirs = self.probe(cluster, successor).await.ok();
+        let (before, theirs) =
+            tokio::join!(self.probe(cluster, node), self.probe(cluster, successor));
+        let theirs = theirs.ok();
         // Do not fence the old master while its successor still replicates from it: the successor needs that
         // replication link to catch up before it takes over. If the old master has restarted, there is no such link.
-        if theirs.as_ref().is_some_and(|it| it.is_linked)
-            || self.door(cluster).fence(node).await.is_err()
-        {
+        let is_followed = theirs.as_ref().is_some_and(|theirs| {
+            theirs.is_linked && before.ok().is_none_or(|it| it.shares_history_with(theirs))
+        });
+        if is_followed || self.door(cluster).fence(node).await.is_err() {
             return;
         }
         let ours = self.probe(cluster, node).await.ok();

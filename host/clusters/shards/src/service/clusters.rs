@@ -6,13 +6,14 @@ use futures_util::future::join_all;
 use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{
-    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Release, Role,
-    SetTag, TlsSettings, Topology, unwritable_file,
+    ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Role, SetTag,
+    TlsSettings, Topology, unwritable_file,
 };
 use portolan_types::{Message, message, now_ms};
 use zeroize::Zeroizing;
 
 use super::inspection::Admission;
+use super::replica_sets::tag_advice;
 use super::{Inspector, Namespaces, PushReport, parse_cluster};
 use crate::control::Readings;
 use crate::error::ShardsError;
@@ -141,6 +142,7 @@ impl Provisioner {
             tls: self.nodes.secrets.tls(sealed_tls.as_ref())?,
             master: None,
             removed: vec![],
+            gets_slots: mode.is_sharded(),
         };
         let (kind, mut nodes) = self.inspector.new_nodes(&request.nodes, &admission).await?;
         let has_sites = nodes.iter().any(|node| node.placement.site.is_some());
@@ -148,9 +150,6 @@ impl Provisioner {
             nodes = spread(nodes, per_shard);
         }
         let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
-        if mode.is_sharded() && kind.uses_gossip() {
-            self.check_releases(&cluster).await?;
-        }
         if !mode.is_sharded() {
             let first = &cluster.shards[0].nodes[0];
             cluster.tag = self.store.is_at_level_5().then(|| SetTag::of(&first.id));
@@ -162,7 +161,9 @@ impl Provisioner {
         self.store_new(&cluster_ref, &cluster).await?;
         let blockers = self.rehearse_new(&cluster_ref, &cluster).await;
         // The mark comes before the replicas do, so that their first copy has it.
-        self.nodes.mark_first(&cluster).await;
+        if !mode.is_sharded() {
+            self.nodes.mark_first(&cluster, &self.nodes.probe_all(&cluster).await).await;
+        }
         let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
         Ok(PushReport {
             warnings: [self.first_warnings(&cluster).await, blockers].concat(),
@@ -171,7 +172,7 @@ impl Provisioner {
     }
 
     /// The warnings about the servers of a cluster that has just been created, imported or taken over.
-    pub(super) async fn first_warnings(&self, cluster: &Cluster) -> Vec<Message> {
+    async fn first_warnings(&self, cluster: &Cluster) -> Vec<Message> {
         let nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));
         let saved = nodes.iter().filter(|_| !cluster.mode.is_sharded()).map(|node| async {
             let saved = self.nodes.in_time(cluster, self.nodes.door(cluster).save_settings(node));
@@ -181,30 +182,21 @@ impl Provisioner {
         self.nodes.warnings_with(cluster, nodes, unsaved).await
     }
 
-    /// Fails if a server cannot be given slots, which needs `CLUSTER ADDSLOTSRANGE`.
-    async fn check_releases(&self, cluster: &Cluster) -> Result<(), ShardsError> {
-        let seen = join_all(cluster.nodes().map(|(_, node)| self.nodes.ask(cluster, node))).await;
-        for ((_, node), seen) in cluster.nodes().zip(seen) {
-            if let Some(release) =
-                seen.ok().and_then(|it| it.release).filter(|it| Release::is_before_7(*it))
-            {
-                return Err(ShardsError::Conflict(message!(
-                    "cluster-create-needs-redis-7",
-                    "node {addr} runs {release}, and a new cluster needs Redis 7.0 or later: upgrade it, or create a \
-                     replica set",
-                    addr = node.addr
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes a failover dry run in a cluster that was just stored, and returns a warning for each failure.
-    pub(super) async fn rehearse_new(
+    /// Adds to `report` what an operator should know about a running cluster that was just imported or taken over.
+    pub(super) async fn with_advice(
         &self,
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
-    ) -> Vec<Message> {
+        mut report: PushReport,
+    ) -> PushReport {
+        report.warnings.splice(..0, self.first_warnings(cluster).await);
+        report.warnings.extend(self.rehearse_new(cluster_ref, cluster).await);
+        report.notes.extend(tag_advice(cluster));
+        report
+    }
+
+    /// Makes a failover dry run in a cluster that was just stored, and returns a warning for each failure.
+    async fn rehearse_new(&self, cluster_ref: &ClusterRef, cluster: &Cluster) -> Vec<Message> {
         let rehearsal = self.nodes.rehearse(cluster_ref, cluster, false).await;
         let mut blockers = rehearsal.blockers.clone();
         blockers.retain(|it| !it.is_silence);

@@ -371,16 +371,12 @@ impl Failover<'_> {
         // The keys of an unconfirmed step may have reached the master after it was last read.
         let had = had.filter(|had| !self.gives_up_step || *had > sequence);
         let mut taken = None;
-        if !is_down
-            && self.cluster.uses_gossip()
-            && let Ok((engine, access)) = nodes.reach(self.cluster, self.master)
-        {
+        if !is_down && self.cluster.uses_gossip() {
             // Block the master's writes before counting them, so that the count is final. If storing the failover
             // fails, the block is lifted when Portolan next sends the master its topology.
             let _ = nodes.door(self.cluster).fence(self.master).await;
-            let since_start = nodes.in_time(self.cluster, engine.since_start(&access)).await;
-            taken =
-                taken_since_start(self.index, self.master, since_start.map_or(0, |it| it.writes));
+            let writes = nodes.writes_since_start(self.cluster, self.master).await;
+            taken = taken_since_start(self.index, self.master, writes.unwrap_or(0));
         }
         let process = match is_down {
             true => None,
@@ -527,7 +523,7 @@ impl Failover<'_> {
                 return Ok((ours, theirs));
             }
             if Instant::now() > deadline {
-                if !theirs.is_linked && !theirs.shares_history_with(&ours) {
+                if !theirs.shares_history_with(&ours) {
                     return Err(ShardsError::Conflict(message!(
                         "cluster-replica-lacks-first-copy",
                         "{addr} has not got a copy of the data of {master_addr} yet; nothing was changed",

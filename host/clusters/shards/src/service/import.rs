@@ -11,7 +11,7 @@ use portolan_types::{Joined as _, Message, message};
 use super::clusters::shards_of;
 use super::host_names::keep_names;
 use super::inventory::sentinels_warning;
-use super::replica_sets::{carry_over, tag_advice};
+use super::replica_sets::carry_over;
 use super::{NewNodes, Provisioner, PushReport, SentinelSource, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::model::Cluster;
@@ -46,44 +46,40 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let cluster_ref = parse_cluster(namespace, name, "cluster")?;
         self.store.namespace(&cluster_ref.namespace).await?;
-        let (cluster, mut found) = self.find(&cluster_ref, name, &request).await?;
-        let notes = std::mem::take(&mut found.warnings);
+        let (cluster, mut report) = self.find(&cluster_ref, name, &request).await?;
         self.store_new(&cluster_ref, &cluster).await?;
-        let (mut push, sentinels) = match cluster.mode {
-            ClusterMode::Sharded => (found, None),
-            ClusterMode::ReplicaSet if cluster.is_watched => (found, None),
-            ClusterMode::ReplicaSet => {
-                // Sending the topology also stores each node's id on its server, to recognise that server later.
-                let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
-                self.nodes.mark_first(&cluster).await;
-                let seen = self.nodes.probe_all(&cluster).await;
-                // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
-                // The leader checks this shortly afterwards.
-                let are_several =
-                    self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
-                (push, sentinels_warning(are_several, &seen))
-            }
-        };
-        push.warnings = self.first_warnings(&cluster).await;
-        push.warnings.extend(sentinels);
-        push.warnings.extend(notes);
-        push.warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
-        push.notes.extend(tag_advice(&cluster));
-        Ok(push)
+        if cluster.mode == ClusterMode::ReplicaSet && !cluster.is_watched {
+            // Sending the topology also stores each node's id on its server, to recognise that server later.
+            let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+            let seen = self.nodes.probe_all(&cluster).await;
+            self.nodes.mark_first(&cluster, &seen).await;
+            // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
+            // The leader checks this shortly afterwards.
+            let are_several = self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
+            let sentinels = sentinels_warning(are_several, &seen);
+            report = PushReport {
+                warnings: sentinels.into_iter().chain(report.warnings).collect(),
+                ..push
+            };
+        }
+        Ok(self.with_advice(&cluster_ref, &cluster, report).await)
     }
 
     /// A dry run of an import: stores the cluster as its nodes know it, and sends the nodes nothing that changes them.
-    /// Call it only on a trial copy of the store, whose writes are discarded.
+    /// Returns the warnings that reading the nodes gives. Call it only on a trial copy of the store, whose writes are
+    /// discarded.
     pub async fn rehearse_import(
         &self,
         namespace: &str,
         name: &str,
         request: ImportRequest,
-    ) -> Result<(), ShardsError> {
+    ) -> Result<PushReport, ShardsError> {
         let cluster_ref = parse_cluster(namespace, name, "cluster")?;
-        let (cluster, _) = self.find(&cluster_ref, name, &request).await?;
+        let (cluster, mut report) = self.find(&cluster_ref, name, &request).await?;
         self.store.commit(self.creation(&cluster_ref, &cluster).await?).await?;
-        Ok(())
+        let nodes = cluster.nodes().map(|(_, node)| node).collect();
+        report.warnings.splice(..0, self.nodes.warnings(&cluster, nodes).await);
+        Ok(report)
     }
 
     /// Reads the running cluster that an import request names, and changes nothing. Also returns a report with the

@@ -30,6 +30,8 @@ pub(super) struct Admission {
     pub(super) master: Option<NodeAddr>,
     /// The ids of the nodes that the cluster has lately removed. A server that returns with one of them gets a new id.
     pub(super) removed: Vec<NodeId>,
+    /// Whether the servers found a cluster. Redis needs `CLUSTER ADDSLOTSRANGE` for that.
+    pub(super) gets_slots: bool,
 }
 
 /// Checks servers before they become nodes.
@@ -191,6 +193,13 @@ impl Inspector {
             return Ok((kind, ExistingNode { id, probe }));
         }
         let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
+        if let Some(release) = probe.release.filter(|it| expected.gets_slots && it.is_before_7()) {
+            return Err(ShardsError::Conflict(message!(
+                "cluster-create-needs-redis-7",
+                "node {addr} runs {release}, and a new cluster needs Redis 7.0 or later: upgrade it, or create a \
+                 replica set"
+            )));
+        }
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
             self.nodes.newcomer((kind, expected.mode), &access, &probe).await?.reset().await?;
         } else if in_cluster {

@@ -115,6 +115,7 @@ impl Provisioner {
             tls: self.nodes.secrets.tls(cluster.sealed_tls.as_ref())?,
             master: cluster.shard(0)?.master().map(|master| master.addr.clone()),
             removed: cluster.removed.iter().cloned().collect(),
+            gets_slots: false,
         };
         let mut checked = self.inspector.new_nodes(&nodes, &admission).await;
         let needs_password =

@@ -130,12 +130,11 @@ impl Provisioner {
         });
         let managed = managed.await?;
         let mut push = self.nodes.push_to_all(cluster_ref, &managed, false).await;
-        self.nodes.mark_first(&managed).await;
-        push.warnings.extend(self.first_warnings(&managed).await);
-        push.notes.extend(tag_advice(&managed));
+        if !managed.mode.is_sharded() {
+            self.nodes.mark_first(&managed, &self.nodes.probe_all(&managed).await).await;
+        }
         push.warnings.extend(managed.rival().map(Rival::objection));
-        push.warnings.extend(self.rehearse_new(cluster_ref, &managed).await);
-        Ok(push)
+        Ok(self.with_advice(cluster_ref, &managed, push).await)
     }
 
     /// Removes the markers with which another Portolan group identified these servers as the nodes of a replica set.

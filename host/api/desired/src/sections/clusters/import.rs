@@ -2,7 +2,7 @@
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_dns::InvalidField;
-use portolan_shards::{ImportRequest, NewNodes, ShardsError, TlsSettings};
+use portolan_shards::{ImportRequest, NewNodes, PushReport, ShardsError, TlsSettings};
 use portolan_types::mode::Mode;
 use portolan_types::{ErrorKind, ToMessage as _, message};
 use schemars::JsonSchema;
@@ -73,7 +73,7 @@ pub(super) async fn run(
     (seeds, entry): (Seeds, &SectionEntry),
     tls: Option<TlsSettings>,
     mode: Mode,
-) -> Result<(), DesiredError> {
+) -> Result<PushReport, DesiredError> {
     if seeds.nodes.len() > MOST_SEEDS {
         let reason = message!(
             "apply-too-many-seeds",
@@ -96,9 +96,7 @@ pub(super) async fn run(
     let request = ImportRequest { nodes, tls, sentinel: None, mode };
     let imported = match context.is_rehearsal {
         true => Box::pin(shards.provisioner.rehearse_import(namespace, name, request)).await,
-        false => {
-            Box::pin(shards.provisioner.import_cluster(namespace, name, request)).await.map(drop)
-        }
+        false => Box::pin(shards.provisioner.import_cluster(namespace, name, request)).await,
     };
     if imported.is_err() && is_new_namespace {
         // Delete the namespace that was created for the failed import. Ignore a failure to delete it: the import's

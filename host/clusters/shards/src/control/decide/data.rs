@@ -14,7 +14,7 @@ use portolan_types::message;
 use super::{RoundInputs, RoundPlan, deposed, restart};
 use crate::events::EventKind;
 use crate::model::{Cluster, Loss, Node};
-use crate::probed::{ProbeResult, ProbedShard};
+use crate::probed::{ProbeResult, ProbedShard, copies_another};
 
 /// While a master imports slots, its replica may be disconnected. After this many probes in that state, the replica is
 /// assumed to lack the imported keys. A single probe could mislead, because the master may have just died.
@@ -101,7 +101,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             }
         });
         if finding == DataFinding::UnlikeMaster {
-            let text = match seen.as_ref().is_ok_and(|probe| shard.copies_another(probe)) {
+            let text = match seen.as_ref().is_ok_and(copies_another) {
                 true => message!(
                     "cluster-replica-copies-another",
                     "{addr} is linked to another server than its master: it cannot become the master until it has a full copy",

@@ -208,7 +208,7 @@ fn is_due_for_resync(
     let is_safe = health.stability(&master.id) >= STABLE
         && shard.shard.loss.is_none()
         && shard.shard.handover.is_none();
-    let is_near = probe.is_linked
+    let is_near = (probe.is_linked || probe.has_other_link)
         && (probe.lineage.is_some() || theirs.sequence.saturating_sub(probe.sequence) < NEAR);
     let is_time = health.resync(&node.id).is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
     let is_futile = probe.lineage.is_some()

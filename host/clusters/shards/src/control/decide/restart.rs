@@ -200,7 +200,7 @@ impl<'a> Restart<'a> {
                 node.has_synced || has_more(theirs) || has_its_writes(inputs, shard, node)
             })
             .filter_map(replica_ahead)
-            .partition(|it| it.probe.replicates(probe));
+            .partition(|it| it.probe.is_linked);
         // A replica that needs a full resync cannot be promoted, but it still serves as evidence. It may have writes
         // from before the master's restart that the master now lacks. That proves that the master has lost them.
         let is_news = lost.is_some() || shard.shard.loss.is_none();

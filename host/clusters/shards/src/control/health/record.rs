@@ -12,7 +12,7 @@ use crate::events::{EventKind, NewEvent, unknown_amount, writes_lost};
 use crate::model::{Cluster, Node};
 use crate::nodes::has_timed_out;
 use crate::options::ShardsOptions;
-use crate::probed::{ProbeResult, ProbedShard};
+use crate::probed::{ProbeResult, ProbedShard, copies_another};
 
 /// Whether a node in cluster mode still reports itself as master, although it has been replaced. It has not heard of
 /// its successor yet.
@@ -262,7 +262,7 @@ impl ProbeHistory {
             health.appointed.note(node.is_appointed(), self.now, spacing);
             health.refusals.note(is_master && refuses == Some(true), self.now, spacing);
             health.stable.note(is_master && refuses == Some(false), self.now, spacing);
-            let differs = |probe| shard.lacks_keys(probe) || shard.copies_another(probe);
+            let differs = |probe| shard.lacks_keys(probe) || copies_another(probe);
             health.unlike_master.note(
                 master.is_some() && seen.as_ref().is_ok_and(differs),
                 self.now,

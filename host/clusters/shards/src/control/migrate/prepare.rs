@@ -87,10 +87,8 @@ impl Migrator<'_> {
         let shard = &cluster.shards[index];
         let has_entry = async {
             let master = shard.master()?;
-            let sequence = self.nodes.ask(cluster, master).await.ok()?.sequence;
-            let (engine, access) =
-                self.nodes.reach(cluster, master).ok().filter(|_| sequence > 1)?;
-            self.nodes.in_time(cluster, engine.digest_at(&access, sequence)).await.ok()?
+            let probe = self.nodes.ask(cluster, master).await.ok().filter(|it| !it.is_empty())?;
+            self.nodes.log_digest(cluster, (master, probe.process), probe.sequence).await.ok()?
         };
         !cluster.uses_gossip()
             && self.store.is_at_level_4()

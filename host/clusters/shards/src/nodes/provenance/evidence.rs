@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{ClusterState, DataMark, Lineage, NodeError, Probe, Role};
+use tokio::sync::OnceCell;
 
 use super::Evidence;
 use crate::control::{DataReading, Readings};
@@ -12,6 +13,7 @@ use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::nodes::identity::{check_id, node_at};
+use crate::nodes::known_processes::Finding;
 
 /// The most log entries that a Kvrocks server without keys may have. It logs an entry of its own at each start.
 const OWN_ENTRIES: u64 = 8;
@@ -30,6 +32,8 @@ pub(super) struct Candidate<'a> {
     node: &'a Node,
     probe: &'a Probe,
     stored: Readings,
+    mark: OnceCell<Option<DataMark>>,
+    has_started_empty: OnceCell<bool>,
 }
 
 impl<'a> Candidate<'a> {
@@ -44,7 +48,9 @@ impl<'a> Candidate<'a> {
             Ok(Some(owner)) => Readings::load(&nodes.store, &owner.document).await,
             _ => Readings::default(),
         };
-        Self { nodes, cluster, shard: cluster.shard_of(&node.id), node, probe, stored }
+        let (shard, mark, has_started_empty) =
+            (cluster.shard_of(&node.id), OnceCell::new(), OnceCell::new());
+        Self { nodes, cluster, shard, node, probe, stored, mark, has_started_empty }
     }
 
     /// Whether this very process has answered as the node before.
@@ -78,7 +84,8 @@ impl<'a> Candidate<'a> {
         };
         if probe.lineage.is_none() && mark.is_none() && !evidence.is_empty {
             evidence.has_our_history = self.has_our_log().await;
-            evidence.lacks_due_proof |= nodes.known_processes.is_refuted(&node.id, probe);
+            evidence.lacks_due_proof |=
+                nodes.known_processes.has(&node.id, probe, Finding::OtherLog);
         }
         Ok(evidence)
     }
@@ -90,7 +97,7 @@ impl<'a> Candidate<'a> {
         let Some(files) = self.files().filter(|it| it.process != probe.process) else {
             return Ok(false);
         };
-        if nodes.known_processes.was_restored(&node.id, probe) {
+        if nodes.known_processes.has(&node.id, probe, Finding::Restored) {
             return Ok(true);
         }
         let mark = self.mark().await?.filter(|it| Some(it.set) == cluster.tag);
@@ -105,7 +112,7 @@ impl<'a> Candidate<'a> {
             && !self.has_started_empty().await?
             && !self.has_no_keys().await?;
         if is_restored {
-            nodes.known_processes.note_restored(&node.id, probe);
+            nodes.known_processes.note(&node.id, probe, Finding::Restored);
         }
         Ok(is_restored)
     }
@@ -121,7 +128,9 @@ impl<'a> Candidate<'a> {
             return Ok(None);
         }
         let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
-        Ok(self.nodes.in_time(self.cluster, engine.durability(&access)).await?.mark)
+        let read =
+            async || Ok(self.nodes.in_time(self.cluster, engine.durability(&access)).await?.mark);
+        self.mark.get_or_try_init(read).await.copied()
     }
 
     fn members(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
@@ -209,6 +218,10 @@ impl<'a> Candidate<'a> {
 
     /// Whether the process has loaded no data, so that all it has was written since its start.
     async fn has_started_empty(&self) -> Result<bool, NodeError> {
+        self.has_started_empty.get_or_try_init(|| self.ask_if_started_empty()).await.copied()
+    }
+
+    async fn ask_if_started_empty(&self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = *self;
         let may_have = match (&probe.lineage, probe.storage) {
             (Some(lineage), Some(storage)) if !lineage.is_logged => {
@@ -222,8 +235,7 @@ impl<'a> Candidate<'a> {
         if !may_have {
             return Ok(false);
         }
-        let (engine, access) = nodes.reach(cluster, node)?;
-        let writes = nodes.in_time(cluster, engine.since_start(&access)).await?.writes;
+        let writes = nodes.writes_since_start(cluster, node).await?;
         // Kvrocks may write one entry to its log when it starts.
         Ok(probe.lineage.as_ref().map_or(probe.sequence <= writes + 1, |it| it.keys <= writes))
     }
@@ -231,7 +243,7 @@ impl<'a> Candidate<'a> {
     /// Whether the log of a Kvrocks server has an entry that the leader has noted, or ends like that of another node.
     async fn has_our_log(&self) -> bool {
         let Self { nodes, node, probe, .. } = *self;
-        if nodes.known_processes.is_refuted(&node.id, probe) {
+        if nodes.known_processes.has(&node.id, probe, Finding::OtherLog) {
             return false;
         }
         let others = Vec::from_iter(self.witnesses().filter(|it| it.id != node.id));
@@ -243,16 +255,15 @@ impl<'a> Candidate<'a> {
         // A replica may go on to copy this server, and would then vouch for it. So a refutation lasts. It is normal for a
         // former master, though, to differ from the entries that were noted at its successor.
         if verdict == Some(false) && (node.role == Role::Master || witnessed.contains(&verdict)) {
-            nodes.known_processes.refute(&node.id, probe);
+            nodes.known_processes.note(&node.id, probe, Finding::OtherLog);
         }
         verdict == Some(true)
     }
 
     async fn has_logged(&self, mark: &str) -> Option<bool> {
         let (sequence, digest) = mark.split_once(':')?;
-        let (engine, access) = self.nodes.reach(self.cluster, self.node).ok()?;
-        let asked = engine.digest_at(&access, sequence.parse().ok()?);
-        Some(self.nodes.in_time(self.cluster, asked).await.ok()?? == digest)
+        let asked = self.nodes.log_digest(self.cluster, (self.node, None), sequence.parse().ok()?);
+        Some(asked.await.ok()?? == digest)
     }
 
     async fn agrees_with(&self, witness: &Node) -> Option<bool> {

@@ -153,3 +153,39 @@ fn a_failover_away_from_a_restored_master_is_consent_too() {
         assert_eq!(world.view(master).linked_to, Some(replica));
     });
 }
+
+/// The master of a cluster is back before a leader can replace it, and a client writes for as long as it is allowed to.
+#[test]
+fn every_write_to_a_restarted_master_is_counted_when_it_is_replaced() {
+    simulate(async {
+        let setup = Setup {
+            is_clustered: true,
+            persistence: Persistence::Nothing,
+            ..Setup::new(Release::Redis7)
+        };
+        let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
+        let stage = RedisStage::new(0, layout, None);
+        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        let (world, [master, replica]) = (&stage.world, [0, 1].map(|it| stage.servers()[it]));
+        sleep(WARM_UP).await;
+        write(&stage, master, "old", 0..50).await;
+        sleep(WARM_UP).await;
+
+        world.kill(master);
+        sleep(Duration::from_millis(50)).await;
+        stage.elect(Duration::from_secs(3));
+        world.restart(master);
+        let mut acknowledged = 0;
+        for _ in 0..10_000 {
+            acknowledged +=
+                u64::from(world.run(master, &["SET", "new", "1"]) == Reply::Status("OK"));
+            sleep(Duration::from_millis(1)).await;
+        }
+        let story = stage.trace.lines.lock().join("\n");
+        assert_eq!(stage.master(0), Some(replica), "{story}");
+        assert!(
+            story.contains(&format!("has lost at least {acknowledged} writes")),
+            "{acknowledged}\n{story}"
+        );
+    });
+}

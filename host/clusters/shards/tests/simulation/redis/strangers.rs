@@ -99,6 +99,35 @@ fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     });
 }
 
+/// The master's host name moves to a copy of it, while the first server runs on and keeps its replica.
+#[test]
+fn a_replica_does_not_stay_with_the_server_that_had_its_masters_name() {
+    for newer_keys in [0, 5] {
+        simulate(async {
+            let setup =
+                Setup { persistence: Persistence::AppendOnly, ..Setup::new(Release::Redis7) };
+            let layout = Layout { shards: 1, per_shard: 2, is_named: true, most_lag_ms: 0, setup };
+            let stage = RedisStage::new(0, layout, None);
+            stage.create(&mut StdRng::seed_from_u64(0)).await;
+            let (world, [first, replica]) = (&stage.world, [0, 1].map(|it| stage.servers()[it]));
+            write(&stage, first, "old", 0..5).await;
+            sleep(WARM_UP).await;
+
+            let second = world.start(&stage.layout.setup);
+            world.shut_down(second);
+            world.restore(second, world.back_up(first));
+            write(&stage, first, "new", 0..newer_keys).await;
+            world.restart(second);
+            world.point_name(first, world.addr(second).parse::<SocketAddr>().unwrap().ip());
+            stage.elect(Duration::ZERO);
+            sleep(Duration::from_secs(60)).await;
+            let story = stage.trace.lines.lock().join("\n");
+            assert_ne!(world.view(replica).linked_to, Some(first), "{story}");
+            assert_eq!(world.contents(replica), world.contents(first), "{story}");
+        });
+    }
+}
+
 /// Clients reach a cache's server before the first probe does. Without that probe, its keys may be anybody's.
 #[test]
 fn a_server_that_has_started_empty_is_ours_only_just_after_its_start() {

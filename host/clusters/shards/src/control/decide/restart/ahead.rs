@@ -95,7 +95,7 @@ pub(super) fn replica_ahead<'a>(
                 false => restarted
                     .lacks(probe, inputs.evidence(shard).compared_keys.get(&node.id).copied()),
             };
-            (missing.filter(|_| !probe.replicates(master))?, 0)
+            (missing.filter(|_| !probe.is_linked)?, 0)
         }
         None => {
             // This replica is ahead of the master. That proves a loss of writes only if the replica has synced since

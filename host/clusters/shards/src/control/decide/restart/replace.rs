@@ -119,12 +119,10 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // Mark the old master's data as diverged. This has two effects: the node is replaced even though it has
-            // accepted new writes, and its next topology blocks further writes. Otherwise the reported count of lost
-            // writes would miss those further writes.
+            // Mark the old master's data as diverged, so that it is replaced even though it has accepted new writes.
             plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
-            plan.events.extend(taken_since_start(index, master, writes));
+            plan.uncounted.push((index, master.clone(), writes));
         }
     }
 }
