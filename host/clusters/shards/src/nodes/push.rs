@@ -74,6 +74,12 @@ impl Unreached {
     }
 }
 
+fn set_recorded(topology: &mut Topology, node: &Node, is_recorded: bool) {
+    for history in topology.histories.iter_mut().filter(|it| it.id == node.id) {
+        history.is_recorded = is_recorded;
+    }
+}
+
 fn is_loading_first_copy(node: &Node, error: &ShardsError) -> bool {
     let is_new = node.role == Role::Slave && node.synced_at == 0;
     is_new && matches!(error, ShardsError::Node { error: NodeError::Loading, .. })
@@ -354,6 +360,9 @@ impl Nodes {
             door.push(node, topology, force).await.map_err(ShardsError::node(&node.addr))
         };
         let mut topology = desired.of(&node.id);
+        if self.is_uncounted_master(&desired.cluster, node).await {
+            set_recorded(topology.to_mut(), node, false);
+        }
         let mut strayed = match push(&topology).await? {
             Pushed::Strayed(strayed) => strayed,
             pushed => return barred.map(|()| pushed),
@@ -376,9 +385,7 @@ impl Nodes {
             }
         }
         self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
-        let histories = &mut topology.to_mut().histories;
-        let history = histories.iter_mut().find(|history| history.id == node.id);
-        history.into_iter().for_each(|history| history.is_recorded = true);
+        set_recorded(topology.to_mut(), node, true);
         let Pushed::Strayed(last) = push(&topology).await? else {
             return Ok(Pushed::Changed);
         };
@@ -402,6 +409,18 @@ impl Nodes {
             self.store.record(cluster_ref, &[event]).await?;
         }
         Ok(Pushed::Changed)
+    }
+
+    /// Whether a node was marked for a full copy while it was away, and has returned as the master that it was before a
+    /// failover. Nobody has counted its own writes then.
+    async fn is_uncounted_master(&self, cluster: &Cluster, node: &Node) -> bool {
+        let newest = cluster.shard_of(&node.id).map_or(0, |it| it.forks.newest());
+        node.needs_resync
+            && node.strayed_at == 0
+            && self.probe(cluster, node).await.is_ok_and(|it| {
+                it.role == Role::Master
+                    && matches!(it.cluster_state, ClusterState::At(at) if at < newest)
+            })
     }
 
     /// Bars a node from the elections of a Redis or Valkey cluster if `is_barred`, and otherwise lifts a bar that

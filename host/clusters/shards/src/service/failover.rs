@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::PushReport;
 use crate::control::{
-    candidate, given_up, is_barred, note_versions, peers_object, stored_readings,
+    DataReading, Readings, candidate, given_up, is_barred, note_versions, peers_object,
     taken_since_start, unchecked,
 };
 use crate::error::ShardsError;
@@ -132,9 +132,10 @@ impl Failovers {
         // A replica that lacks only the last step of a migration does not count as a copy, unless the request gives that
         // step up. In a new shard, such a replica may have won an election and found itself without slots.
         let gives_up_step = request.force && here.is_err() && queue.is_unconfirmed_at(&master.id);
+        let known = Readings::load(&self.store, &cluster_ref).await.of(&master.id);
         let (replica, theirs) = match &request.preferred {
             Some(id) => preferred(shard, id)?,
-            None => chosen(shard, &views, gives_up_step)
+            None => chosen(shard, &views, known.as_ref(), gives_up_step)
                 .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?,
         };
         let failover = Failover {
@@ -365,9 +366,8 @@ impl Failover<'_> {
     /// Replaces a master that is down, or has less data than the replica.
     async fn replace(self, theirs: &Probe, is_down: bool) -> Result<PushReport, ShardsError> {
         let Failovers { store, nodes } = self.failovers;
-        let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
-        let known = readings.find(|(id, _)| *id == self.master.id);
-        let (sequence, had) = (theirs.sequence, known.and_then(|(_, it)| it.goal_for(theirs)));
+        let known = Readings::load(store, self.cluster_ref).await.of(&self.master.id);
+        let (sequence, had) = (theirs.sequence, known.and_then(|it| it.goal_for(theirs)));
         // The keys of an unconfirmed step may have reached the master after it was last read.
         let had = had.filter(|had| !self.gives_up_step || *had > sequence);
         let mut taken = None;
@@ -616,9 +616,10 @@ pub(super) fn preferred<'a>(
 fn chosen<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
+    known: Option<&DataReading>,
     gives_up_step: bool,
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
-    let best = candidate(shard, views, None);
+    let best = candidate(shard, views, known);
     let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
     // While the master is alive, choose among its connected replicas by preference rather than by offset. The failover
     // waits for the chosen one to catch up anyway.

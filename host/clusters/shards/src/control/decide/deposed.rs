@@ -24,8 +24,7 @@ pub(super) fn expect(
     let Some((master, seen)) = shard.master() else {
         return;
     };
-    let has_ended = inputs.evidence(shard).has_ended
-        || matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
+    let has_ended = inputs.evidence(shard).has_ended || matches!(seen, Err(NodeError::Stranger(_)));
     if inputs.cluster.uses_gossip() && inputs.is_upgraded && !has_ended {
         plan.cluster.doubt_history(&master.id, shared, true);
     }
@@ -99,10 +98,12 @@ fn own_writes(
     }
     // Count from the offset at which the new master actually took over: it may have received more writes after it was
     // chosen.
-    let forked_at = shard
-        .master()
-        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref())
-        .map_or(0, |it| it.continues_up_to(own));
+    let theirs = shard.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
+    if shared > 0 && theirs.or(successor).is_some_and(|it| !it.is_related_to(own)) {
+        // The successor never had this history, so `shared` is an offset of another one.
+        return Some(unknown_amount());
+    }
+    let forked_at = theirs.map_or(0, |it| it.continues_up_to(own));
     let bytes = probe.written().saturating_sub(shared.max(forked_at));
     (bytes >= SHORTEST_WRITE).then(|| message!("cluster-up-to-bytes", "up to {bytes} bytes"))
 }

@@ -115,7 +115,7 @@ fn replace_absent(
     }
     let known = health.reading(&master.id);
     let among = |is_fit: &dyn Fn(&Node) -> bool| {
-        candidate_among(shard, &evidence.views, known.map(|it| it.written), is_fit)
+        candidate_among(shard, &evidence.views, (known, known.map(|it| it.written)), is_fit)
     };
     let has_failed = |it: &Node| health.has_failed_to_replace(&it.id, &master.id);
     let (replica, probe) = among(&|it| !evidence.blockers.contains_key(&it.id) && !has_failed(it))
@@ -199,7 +199,18 @@ fn replace_absent(
     );
     plan.promote(index, replica, sequence, text);
     plan.events.extend(lost);
-    deposed::expect(inputs, shard, sequence, plan);
+    // A master that is loading its data has restarted.
+    if !matches!(shard.master(), Some((_, Err(NodeError::Loading)))) {
+        deposed::expect(inputs, shard, sequence, plan);
+    }
+    // A Kvrocks replica that is not held may copy the server in its master's place before it hears of the failover. It
+    // would then resume from that server's sequence number, and keep that server's writes.
+    for (node, theirs) in shard.answering().filter(|(it, _)| is_stranger && it.id != replica.id) {
+        if theirs.lineage.is_none() && !theirs.is_held {
+            plan.cluster.change_node(&node.id, Node::require_resync);
+            plan.spoilt_copies.push(node.id.clone());
+        }
+    }
     Ok(())
 }
 
@@ -294,7 +305,9 @@ pub(super) fn master_had<'a>(
     successor: &Probe,
     replicas: impl Iterator<Item = &'a Probe>,
 ) -> Option<u64> {
-    let ahead = replicas.map(Probe::written).filter(|theirs| *theirs > successor.sequence);
+    let own = DataReading::from(successor);
+    let comparable = replicas.filter(|it| !own.is_newer_than(it));
+    let ahead = comparable.map(Probe::written).filter(|theirs| *theirs > successor.sequence);
     known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
@@ -342,20 +355,22 @@ pub(crate) fn is_barred(node: &Node, probe: &Probe, views: &BTreeMap<NodeId, Vec
     node.is_barred() || probe.is_barred || abstains
 }
 
-/// The replica of a shard with the most data, and its sequence number. The error says why there is no candidate. An
-/// empty replica is not chosen if the old master is known to have had data (`master_had`).
+/// The replica of a shard with the most data, and its sequence number. The error says why there is no candidate.
+/// `known` is the master's last reading.
 pub(crate) fn candidate<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
-    master_had: Option<u64>,
+    known: Option<&DataReading>,
 ) -> Result<(&'a Node, u64), Message> {
-    candidate_among(shard, views, master_had, &|_| true).map(|(node, probe)| (node, probe.sequence))
+    candidate_among(shard, views, (known, None), &|_| true)
+        .map(|(node, probe)| (node, probe.sequence))
 }
 
+/// Like [`candidate`]. An empty replica is not chosen if the old master is known to have had data (`master_had`).
 fn candidate_among<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
-    master_had: Option<u64>,
+    (known, master_had): (Option<&DataReading>, Option<u64>),
     is_fit: &dyn Fn(&Node) -> bool,
 ) -> Result<(&'a Node, &'a Probe), Message> {
     let index = shard.index;
@@ -365,9 +380,10 @@ fn candidate_among<'a>(
     let (barred, fit): (Vec<_>, Vec<_>) =
         copies.partition(|(node, probe)| is_barred(node, probe, views));
     // Among equally good failover candidates, the replica that was added first wins.
-    let best = fit
-        .into_iter()
-        .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));
+    let best = fit.into_iter().min_by_key(|(node, probe)| {
+        let is_outdated = known.is_some_and(|it| it.is_newer_than(probe));
+        (is_outdated, Reverse(probe.sequence), shard.preference(node, probe))
+    });
     best.ok_or_else(|| match barred.first() {
         Some((node, _)) if node.is_barred() => message!("cluster-drained-priority-shard-no-other", "{addr} is drained or has the priority 0, and shard {index} has no other replica with its data: resume it, \
              or give it another priority", addr = node.addr),
@@ -394,7 +410,8 @@ mod tests {
         had: Option<u64>,
     ) -> Result<u16, Message> {
         let shard = cluster.probed(seen).next().unwrap();
-        candidate(shard, &BTreeMap::new(), had).map(|(node, _)| node.addr.port())
+        candidate_among(shard, &BTreeMap::new(), (None, had), &|_| true)
+            .map(|(node, _)| node.addr.port())
     }
 
     fn at(sequence: u64) -> ProbeResult {

@@ -35,9 +35,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
     let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
     let parent = lineage.and_then(|lineage| lineage.parent.as_ref());
-    if parent.is_some() || is_gone {
-        deposed::expect(inputs, shard, parent.map_or(0, |(_, sequence)| *sequence), plan);
-    }
+    deposed::expect(inputs, shard, parent.map_or(0, |(_, sequence)| *sequence), plan);
     if let Some((_, sequence)) = parent {
         let had = had.map(|had| had.written);
 

@@ -194,12 +194,15 @@ impl<'a> Restart<'a> {
                     None => theirs.sequence > probe.sequence,
                 }
         };
+        let is_copy = |node: &Node, theirs: &Probe| {
+            node.has_synced || has_more(theirs) || has_its_writes(inputs, shard, node)
+        };
+        // A replica that has only just got its copy is not marked as synced yet, but has the master's replication id.
+        let has_copied = |theirs: &Probe| known.is_some_and(|it| it.is_related_to(theirs));
         let (mut witnesses, mut successors): (Vec<_>, Vec<_>) = shard
             .followers()
-            .filter(|(node, theirs)| {
-                node.has_synced || has_more(theirs) || has_its_writes(inputs, shard, node)
-            })
             .filter_map(replica_ahead)
+            .filter(|it| is_copy(it.node, it.probe) || has_copied(it.probe) && it.missing.0 > 0)
             .partition(|it| it.probe.is_linked);
         // A replica that needs a full resync cannot be promoted, but it still serves as evidence. It may have writes
         // from before the master's restart that the master now lacks. That proves that the master has lost them.

@@ -34,6 +34,12 @@ impl DataReading {
             .is_some_and(|(ours, theirs)| ours.is_related_to(theirs))
     }
 
+    /// Whether a Redis or Valkey replica's data is from an earlier history than this master's, so that its offset says
+    /// nothing about how current it is. A master begins an unrelated history when it loads an append-only file.
+    pub(crate) fn is_newer_than(&self, replica: &Probe) -> bool {
+        self.lineage.is_some() && !self.is_related_to(replica)
+    }
+
     /// The sequence number that a replica needs in order to have all data that the master had at this probe. `None` if
     /// the replica's offset belongs to an unrelated replication history.
     pub(crate) fn goal_for(&self, replica: &Probe) -> Option<u64> {

@@ -22,12 +22,14 @@ pub(super) fn replace(
 ) {
     let RoundInputs { cluster, options, .. } = inputs;
     let (index, views) = (shard.index, &inputs.evidence(shard).views);
+    let known = inputs.health.reading(&master.id);
     let is_fit = |it: &ReplicaAhead<'_>| !is_barred(it.node, it.probe, views);
     let Some(best) = ahead.iter().rev().max_by_key(|it| {
         (
             is_fit(it),
             !inputs.evidence(shard).blockers.contains_key(&it.node.id),
             !inputs.health.has_failed_to_replace(&it.node.id, &master.id),
+            !known.is_some_and(|known| known.is_newer_than(it.probe)),
             it.probe.sequence,
             !inputs.is_unfit(shard, it.node),
             Reverse(shard.preference(it.node, it.probe)),
@@ -73,7 +75,6 @@ pub(super) fn replace(
     if let Some(refusal) = refusal {
         return refuse(inputs, shard, (best.node, best.missing), &what, &refusal, plan);
     }
-    let known = inputs.health.reading(&master.id);
     let had = master_had(known, best.probe, ahead.iter().map(|it| it.probe));
     let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
     let (new, old) = (&best.node.addr, &master.addr);
