@@ -216,7 +216,12 @@ impl Ledger {
             }
             let is_known = master == node && entries == usize::MAX && write.since.elapsed() > KNOWN;
             write.dropped = Some((Instant::now(), is_known));
-            let is_at = |nodes: &[NodeAddr]| nodes.iter().any(|it| write.is_at(twin, it));
+            // What a migration has left behind at its source cannot save a write of the target.
+            let is_owner = cluster.nodes().any(|(index, it)| {
+                it.addr == *node && cluster.shards[index].slots.contains(write.slot)
+            });
+            let is_at =
+                |nodes: &[NodeAddr]| is_owner && nodes.iter().any(|it| write.is_at(twin, it));
             write.fate = if is_at(&witnesses.settled) {
                 Fate::Protected
             } else if is_at(&witnesses.reachable) {

@@ -7,7 +7,7 @@
 //! usual. Both together run 1,000 seeds from 17 on.
 //!
 //! `bystanders` adds foreign servers and a rival controller, and `redis` runs the same kinds of simulation for Redis
-//! and Valkey.
+//! and Valkey. `pinned` keeps the situations that have failed.
 
 #![allow(
     clippy::expect_used,
@@ -23,11 +23,13 @@ mod evacuation;
 mod group;
 mod history;
 mod ledger;
+mod pinned;
 mod races;
 mod redis;
 mod silence;
 mod site_loss;
 mod stage;
+mod story;
 mod trace;
 mod writer;
 
@@ -55,73 +57,6 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
             assert!(sum.get(what) > Some(&0), "no {what}");
         }
     }
-}
-
-#[test]
-fn rare_orders_of_faults_lose_no_write_unreported() {
-    for (seed, what) in [
-        (321, "a master is emptied while a replica gets a full copy"),
-        (630, "the answer to the push that demotes a master is lost"),
-        (2_426, "a successor is emptied before the old master follows it"),
-        (5_235, "a master is emptied just after it has got its first replica"),
-        (6_621, "a former master is removed while its successor still follows it"),
-        (5_216, "a target is emptied while its replica catches up"),
-        (6_120, "a new replica has the most data when its master dies"),
-        (6_493, "a target is emptied after its source has forgotten the migration"),
-        (6_622, "two replicas have the writes of two processes of their master"),
-        (7_371, "a former master returns with a shorter log while its successor is cut off"),
-        (3_206, "the disk of a source is full when its migration ends, and the target is emptied"),
-    ] {
-        assert_eq!(run(seed, None).failure, None, "{seed}: {what}");
-    }
-}
-
-/// Whether a trace has lines with these words, in this order.
-fn tells(trace: &[String], story: &[&str]) -> bool {
-    let mut lines = trace.iter();
-    story.iter().all(|words| lines.any(|line| line.contains(words)))
-}
-
-#[test]
-fn seeds_that_have_failed_still_play_their_story_and_pass() {
-    let removed_witness = [
-        "DeleteNode(0, NodeAddr(\"10.0.0.3",
-        "10.0.0.1:6666 restarts without all",
-        "10.0.0.3:6666 was removed",
-    ];
-    let stale_copy = [
-        "10.0.0.2:6666 has up to 3 writes",
-        "10.0.0.2:6666 applies version 12",
-        "10.0.0.2:6666 was resynchronised",
-    ];
-    let copy_before_failover = [
-        "10.0.0.5:6666 applies version 10: Slave at 100",
-        "10.0.0.6:6666: Killed",
-        "10.0.0.4:6666 takes over",
-    ];
-    for (seed, story) in [(7_344, removed_witness), (26, stale_copy), (3_206, copy_before_failover)]
-    {
-        let outcome = run(seed, None);
-        assert!(tells(&outcome.trace, &story), "{seed} no longer plays {story:?}");
-        assert_eq!(outcome.failure, None, "{seed}");
-    }
-    for seed in [2_262, 4_068, 5_460] {
-        assert_eq!(run(seed, None).failure, None, "{seed}");
-    }
-}
-
-/// The manual names this limit: a replica can copy a restarted master that the leader has not probed yet. The restart is
-/// reported, but its loss cannot be counted.
-#[test]
-fn a_restart_before_the_first_probe_is_noticed_but_not_counted() {
-    let outcome = run(5_121, None);
-    let story = [
-        "10.0.0.4:6666 restarts without all its data",
-        "10.0.0.4:6666, the master of shard 1, was restarted",
-    ];
-    assert!(tells(&outcome.trace, &story));
-    let failure = outcome.failure.unwrap();
-    assert!(failure.starts_with("no event counts the loss of 10 writes"), "{failure}");
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Scenario {
 
 /// A deliberately planted defect that the simulation's checks must find. None of them needs a hook in the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Defect {
+pub(crate) enum Defect {
     /// The group runs at the feature level of release 0.3.0. Like that release, Portolan then mistakes an unrelated
     /// server at a node's address for that node.
     TrustsUntaggedServers,
@@ -69,13 +69,13 @@ enum Defect {
     EventsAreDropped,
 }
 
-struct Outcome {
-    failure: Option<String>,
-    trace: Vec<String>,
+pub(crate) struct Outcome {
+    pub(crate) failure: Option<String>,
+    pub(crate) trace: Vec<String>,
     coverage: Coverage,
 }
 
-fn run(release: Release, seed: u64, defect: Option<Defect>) -> Outcome {
+pub(crate) fn run(release: Release, seed: u64, defect: Option<Defect>) -> Outcome {
     simulate(async {
         // Mix the server release into the seed, so that each release gets different faults.
         let mut random = StdRng::seed_from_u64(seed | (release as u64) << 56);
@@ -130,36 +130,6 @@ fn no_harm_is_done_to_redis() {
 #[test]
 fn no_harm_is_done_to_valkey() {
     run_all(|seed| if seed % 3 == 0 { Release::Valkey8 } else { Release::Valkey9 });
-}
-
-/// A foreign server takes over a dead master's address, and the replica connects to it. Portolan must disconnect the
-/// replica, and must not take their equal data as proof that the server is the master.
-#[test]
-fn a_replica_neither_stays_with_a_stranger_nor_vouches_for_it() {
-    for seed in [166, 216, 231, 311, 411, 1_421, 1_766, 2_101, 2_256, 7_971] {
-        assert_eq!(run(Release::Redis7, seed, None).failure, None, "{seed}");
-    }
-}
-
-#[test]
-fn rare_orders_of_faults_do_no_harm() {
-    for (release, seed, what) in [
-        (Release::Redis7, 318, "a replica copies its untagged master before they are compared"),
-        (Release::Redis7, 446, "a former source starts with keys of slots that have left"),
-        (Release::Redis7, 544, "a held replica is to take over from a master that wakes up"),
-        (Release::Redis7, 1_338, "the first survey of a new leader hears too few Sentinels"),
-        (Release::Redis7, 3_928, "an untagged master gets many keys before it is probed"),
-        (Release::Redis7, 4_964, "the old master returns while its successor is cut off"),
-        (Release::Redis7, 1_516, "a master loses the old keys for which it calls a slot importing"),
-        (Release::Redis7, 1_896, "a source stalls with a marked slot, which moves without it"),
-        (Release::Redis7, 6_784, "a master restarts in the middle of its handover"),
-        (Release::Redis7, 8_451, "a replaced master returns with old keys of migrated slots"),
-        (Release::Valkey9, 2_446, "replicas have copied a stranger, which then restarts"),
-        (Release::Valkey8, 3_024, "the target of a migration freezes just as a slot arrives"),
-        (Release::Valkey9, 1_774, "a replaced master goes on, and then restarts"),
-    ] {
-        assert_eq!(run(release, seed, None).failure, None, "{seed}: {what}");
-    }
 }
 
 #[test]

@@ -21,6 +21,15 @@ use crate::simulate;
 /// any case.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
+/// The commands of a quarantine, which keeps the data. Without an append-only file, a replica set's data has no mark, and
+/// a node cannot always prove itself. A stranger in its place is then unknown rather than foreign.
+const QUARANTINE: [&str; 4] = [
+    "CLIENT PAUSE 2500 WRITE",
+    "SLAVEOF 127.0.0.1 8",
+    "CLIENT KILL TYPE normal SKIPME yes",
+    "CLIENT KILL TYPE pubsub SKIPME yes",
+];
+
 pub(super) struct Stranger {
     pub(super) server: ServerId,
     keys: BTreeMap<Arc<str>, Arc<str>>,
@@ -68,7 +77,12 @@ impl Stranger {
             return Err(format!("the stranger {server} has lost or changed its keys"));
         }
         let mut changes = stage.world.changes().into_iter();
-        match changes.find(|it| it.server == server && it.command != WHILE_LOADING) {
+        let setup = &stage.layout.setup;
+        let may_be_unknown = !setup.is_clustered && setup.persistence != Persistence::AppendOnly;
+        let is_allowed = |command: &str| {
+            command == WHILE_LOADING || may_be_unknown && QUARANTINE.contains(&command)
+        };
+        match changes.find(|it| it.server == server && !is_allowed(&it.command)) {
             Some(change) => Err(format!("the stranger {server} has got {}", change.command)),
             None => Ok(()),
         }
