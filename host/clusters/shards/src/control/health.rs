@@ -151,6 +151,9 @@ impl ProbeHistory {
             self.nodes.values_mut().for_each(|node| node.resync = None);
         }
         let health = self.nodes.entry(id.clone()).or_default();
+        if let Some((as_master, _)) = &mut health.as_master {
+            as_master.clone_from(&reading);
+        }
         (health.reading, health.before) = (Some(reading), None);
     }
 

@@ -47,7 +47,7 @@ impl Marker {
             return None;
         }
         let is_at_rest = health.stability(&master.id) > 0
-            && shard.shard.loss.is_none()
+            && shard.shard.loss.as_ref().is_none_or(|it| it.kept_by.is_none())
             && !cluster.is_failing_over();
         let probe = seen.as_ref().ok().filter(|it| is_at_rest && it.is_unfenced_master())?;
         let durability = files.durability(&master.id).filter(|it| it.can_be_marked);

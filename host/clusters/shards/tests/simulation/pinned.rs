@@ -98,6 +98,12 @@ const REDIS: &[(Release, u64, &str, Story)] = &[
         &["$a takes over shard 0 from $b", "$b gets a full copy", "+500 $a: Killed", "$a restarts*LogTail", "$b takes over shard 0 from $a"]),
     (Release::Valkey8, 279, "two former masters return one after the other",
         &["$a has taken over shard 0 from $b", "$b has taken over shard 0 from $a", "$a went on as a master"]),
+    (Release::Redis7, 1_034, "a master goes on behind a cut, and its successor has no replication offset",
+        &["takes over shard 0 from $a*(sequence 0)", "$a is mended", "unknown number*$a went on as a master"]),
+    (Release::Redis7, 1_159, "a restarted master is cut off as soon as it is trusted",
+        &["$a, the master of shard 0, was restarted", "+100 $a: Cut(", "$a went on as a master"]),
+    (Release::Valkey9, 751, "an emptied master gets the mark again while its loss is still open",
+        &["its master $a came back with less data (0 keys", "no the operator accepts", "<- FUNCTION LOAD"]),
 ];
 
 /// Says what is wrong with a pinned seed. `run` returns a seed's trace and failure.

@@ -99,7 +99,7 @@ fn own_writes(
     // Count from the offset at which the new master actually took over: it may have received more writes after it was
     // chosen.
     let theirs = shard.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
-    if shared > 0 && theirs.or(successor).is_some_and(|it| !it.is_related_to(own)) {
+    if theirs.or(successor).is_some_and(|it| !it.is_related_to(own)) {
         // The successor never had this history, so `shared` is an offset of another one.
         return Some(unknown_amount());
     }

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::layout::one_of;
 use super::stage::{RedisStage, WARM_UP, up_to_ms};
-use super::strangers::Stranger;
+use super::strangers::{EMPTIED, Stranger};
 use super::{audit, clients, recovery};
 use crate::stage::{CLUSTER, NAMESPACE};
 
@@ -125,6 +125,7 @@ impl Driver<'_> {
         ));
         self.stage.end(server, is_orderly);
         damage.into_iter().for_each(|damage| world.damage(server, damage));
+        self.stage.count(EMPTIED, usize::from(matches!(damage, Some(Damage::AllData))));
         sleep(up_to_ms(random, 300)).await;
         if moves {
             world.move_to(server, None);

@@ -21,14 +21,17 @@ use crate::simulate;
 /// any case.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
-/// The commands of a quarantine, which keeps the data. Without an append-only file, a replica set's data has no mark, and
-/// a node cannot always prove itself. A stranger in its place is then unknown rather than foreign.
+/// The commands of a quarantine, which keeps the data. A node has no mark without an append-only file, or for a while
+/// after it was emptied, and cannot always prove itself then. A stranger in its place is unknown rather than foreign.
 const QUARANTINE: [&str; 4] = [
     "CLIENT PAUSE 2500 WRITE",
     "SLAVEOF 127.0.0.1 8",
     "CLIENT KILL TYPE normal SKIPME yes",
     "CLIENT KILL TYPE pubsub SKIPME yes",
 ];
+
+/// The name under which a run counts the nodes that have lost all their data.
+pub(super) const EMPTIED: &str = "emptied nodes";
 
 pub(super) struct Stranger {
     pub(super) server: ServerId,
@@ -78,7 +81,9 @@ impl Stranger {
         }
         let mut changes = stage.world.changes().into_iter();
         let setup = &stage.layout.setup;
-        let may_be_unknown = !setup.is_clustered && setup.persistence != Persistence::AppendOnly;
+        let is_marked = setup.persistence == Persistence::AppendOnly
+            && stage.coverage.lock().get(EMPTIED).is_none_or(|it| *it == 0);
+        let may_be_unknown = !setup.is_clustered && !is_marked;
         let is_allowed = |command: &str| {
             command == WHILE_LOADING || may_be_unknown && QUARANTINE.contains(&command)
         };
