@@ -240,6 +240,24 @@ async fn without_automatic_failover_a_kvrocks_replica_keeps_the_data() {
     the_replica_keeps_the_data_for_the_operator(damage, Duration::from_secs(3)).await;
 }
 
+/// One command can take several sequence numbers, so their count cannot tell a new database from a backup.
+#[tokio::test]
+async fn an_emptied_kvrocks_with_new_writes_is_not_taken_for_a_restored_one() {
+    needs_kvrocks!();
+    let mut scene = Damage::EmptiedDirectory.scene().await;
+    scene.set(json!({"automatic_failover": false})).await;
+    scene.probed().await;
+    scene.nodes[0].kill();
+    scene.told("failover-refused").await;
+    scene.daemon().pause();
+    Damage::EmptiedDirectory.strike(&mut scene.nodes[0]).await;
+    let written = scene.nodes[0].call(&["HSET", "new", "a", "1", "b", "2"]).await;
+    assert_eq!(written.error(), None);
+    scene.daemon().resume();
+    let trouble = scene.trouble("writes-lost").await;
+    assert!(trouble.contains("came back with less data"), "{trouble}");
+}
+
 /// Clients go on writing, also to the master that has returned. Whatever they miss afterwards is counted.
 async fn the_old_keys_are_saved_under_load(damage: Damage) {
     let mut scene = damage.scene().await;

@@ -312,8 +312,7 @@ impl Probe {
     }
 }
 
-/// Counters of a Redis or Valkey process's activity since it loaded its data. For Kvrocks in a replica set, only writes
-/// are counted.
+/// Counters of a Redis or Valkey process's activity since it loaded its data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SinceStart {
     /// How many write commands the process has executed.

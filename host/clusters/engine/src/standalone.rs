@@ -226,9 +226,7 @@ impl Engine for Standalone {
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
         match self {
-            Self::Kvrocks(_) => {
-                Ok(SinceStart { writes: self.kvrocks_writes(node).await?, ..SinceStart::default() })
-            }
+            Self::Kvrocks(_) => Ok(SinceStart::default()),
             Self::Redis(redis) => redis.since_start(node).await,
         }
     }

@@ -13,7 +13,8 @@ pub struct Storage {
     pub uptime_s: u64,
     /// How often the process has executed `FLUSHALL` or `FLUSHDB`.
     pub flushes: u64,
-    /// How many keys the process has loaded from a snapshot. Redis 6.2 and Kvrocks do not tell.
+    /// How many keys the process has loaded from a snapshot. Redis 6.2 does not tell. Kvrocks shows only
+    /// that it has loaded none: it has no table file then, because it turns the log that it finds at its start into one.
     pub loaded_keys: Option<u64>,
     /// How many snapshots the process has begun.
     pub saves: u64,
@@ -34,7 +35,8 @@ impl Storage {
         Self {
             uptime_s: count("uptime_in_seconds"),
             flushes: flushes(info),
-            loaded_keys: number(info, "rdb_last_load_keys_loaded"),
+            loaded_keys: number(info, "rdb_last_load_keys_loaded")
+                .or_else(|| number(info, "used_db_size").filter(|it| *it == 0)),
             saves: count("rdb_saves"),
             saved_at: count("rdb_last_save_time"),
             is_saving: field(info, "rdb_bgsave_in_progress") == Some("1"),

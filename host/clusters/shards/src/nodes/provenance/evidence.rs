@@ -33,7 +33,8 @@ pub(super) struct Candidate<'a> {
     probe: &'a Probe,
     stored: Readings,
     mark: OnceCell<Option<DataMark>>,
-    has_started_empty: OnceCell<bool>,
+    /// How many write commands the process has executed.
+    writes: OnceCell<u64>,
 }
 
 impl<'a> Candidate<'a> {
@@ -48,9 +49,8 @@ impl<'a> Candidate<'a> {
             Ok(Some(owner)) => Readings::load(&nodes.store, &owner.document).await,
             _ => Readings::default(),
         };
-        let (shard, mark, has_started_empty) =
-            (cluster.shard_of(&node.id), OnceCell::new(), OnceCell::new());
-        Self { nodes, cluster, shard, node, probe, stored, mark, has_started_empty }
+        let (shard, mark, writes) = (cluster.shard_of(&node.id), OnceCell::new(), OnceCell::new());
+        Self { nodes, cluster, shard, node, probe, stored, mark, writes }
     }
 
     /// Whether this very process has answered as the node before.
@@ -218,26 +218,15 @@ impl<'a> Candidate<'a> {
 
     /// Whether the process has loaded no data, so that all it has was written since its start.
     async fn has_started_empty(&self) -> Result<bool, NodeError> {
-        self.has_started_empty.get_or_try_init(|| self.ask_if_started_empty()).await.copied()
-    }
-
-    async fn ask_if_started_empty(&self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = *self;
-        let may_have = match (&probe.lineage, probe.storage) {
-            (Some(lineage), Some(storage)) if !lineage.is_logged => {
-                return Ok(storage.loaded_keys == Some(0));
-            }
-            // The process that creates an append-only file reports no base. Neither does one that has loaded a file
-            // whose base is empty and has no preamble, so its writes have to account for its keys too.
-            (Some(lineage), _) => lineage.base_bytes == Some(0),
-            (None, storage) => storage.is_some(),
+        let Some(lineage) = probe.lineage.as_ref().filter(|it| it.is_logged) else {
+            return Ok(probe.storage.is_some_and(|it| it.loaded_keys == Some(0)));
         };
-        if !may_have {
-            return Ok(false);
-        }
-        let writes = nodes.writes_since_start(cluster, node).await?;
-        // Kvrocks may write one entry to its log when it starts.
-        Ok(probe.lineage.as_ref().map_or(probe.sequence <= writes + 1, |it| it.keys <= writes))
+        // The process that creates an append-only file reports no base. Neither does one that has loaded a file whose
+        // base is empty and has no preamble, so its writes have to account for its keys too.
+        let count = || nodes.writes_since_start(cluster, node);
+        Ok(lineage.base_bytes == Some(0)
+            && lineage.keys <= *self.writes.get_or_try_init(count).await?)
     }
 
     /// Whether the log of a Kvrocks server has an entry that the leader has noted, or ends like that of another node.
