@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use portolan_tests::Site::{East, West};
-use portolan_tests::{Disk, Flavour, Network, RedisOptions, Setup, TwoSites, eventually, resolve};
+use portolan_tests::{
+    Disk, Flavour, Network, RedisOptions, Setup, TwoSites, dig, eventually, resolve,
+};
 use serde_json::{Value, json};
 
 use super::evidence::{has, is_refused, says};
@@ -119,6 +121,52 @@ async fn the_default_check_is_the_strongest_that_the_preferred_server_passes() {
     }
     web.set(East, Setting::BAD_GATEWAY).await;
     sites.resolves_to((network.address(0), 53).into(), WWW, West).await;
+}
+
+#[tokio::test]
+async fn a_dead_api_loses_its_name_whatever_it_answered_at_its_root() {
+    let (sites, mut web, network) = shop(1).await;
+    let is_noticed = |status: &Value| status.to_string().contains("a redirect on port 80 passes");
+    web.set(East, Setting::NoTls).await;
+    fail_over(&sites, "").await;
+    sites.until("the status warns of the redirect", "status", is_noticed).await;
+
+    for (answer, is_healthy) in [("return 429;", false), ("deny all;", true), ("return 404;", true)]
+    {
+        web.set(East, Setting::Serves(answer)).await;
+        fail_over(&sites, "--no-check").await;
+        let done = fail_over(&sites, "").await;
+        assert_eq!(done["check"], "https :443 /", "{answer}");
+        assert_eq!(done["servers"][0]["failure"].is_null(), is_healthy, "{done}");
+        assert_eq!(done["notes"].to_string().contains("/healthz"), is_healthy, "{done}");
+    }
+    assert!(!is_noticed(&sites.get("status").await));
+    let name_server = (network.address(0), 53).into();
+    sites.resolves_to(name_server, WWW, East).await;
+    web.set(East, Setting::BAD_GATEWAY).await;
+    sites.resolves_to(name_server, WWW, West).await;
+}
+
+#[tokio::test]
+async fn a_name_with_its_own_check_stays_while_only_the_member_at_its_site_is_stopped() {
+    let (mut sites, mut web, network) = shop(3).await;
+    for site in [East, West] {
+        let path = format!("/api/v1/dns/sites/{}", site.code());
+        let reply =
+            sites.portolan.client().send_json("PATCH", &path, &json!({"check": null})).await;
+        assert_eq!(reply.status, 200, "{}", reply.complaint());
+    }
+    fail_over(&sites, "").await;
+    let (name_server, plain) = ((network.address(2), 53).into(), format!("plain.{ZONE}"));
+    sites.steer(&plain, 1, None).await;
+    sites.resolves_to(name_server, &plain, East).await;
+
+    sites.portolan.group.members[0].stop().await;
+    // Both names are assigned in the same step.
+    sites.resolves_to(name_server, &plain, West).await;
+    assert_eq!(dig(name_server, WWW, "A"), [sites.address(East).to_string()]);
+    web.set(East, Setting::BAD_GATEWAY).await;
+    sites.resolves_to(name_server, WWW, West).await;
 }
 
 #[tokio::test]

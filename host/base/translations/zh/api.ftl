@@ -116,6 +116,7 @@ status-at-member = 成员 { $member } 上的 { $zone }
 status-certificate-member-ends-within-h = 成员 { $id } 的证书将在 { $hours } 小时内到期，届时其他成员会拒绝它
 status-certificate-of-authority = CA 证书 `{ $name }` { $end }
 status-certificate-of-node = 节点 { $name } 的证书{ $end }
+status-checks-pass-with-redirect = { $count } 个服务（如 { $first }）的检查在 80 端口收到重定向即算通过，应用宕机后域名可能不会切换；请用 `portolan dns service set NAME --check-http URL` 为每个服务指定由应用应答的路径
 status-checks-services-such-ask-address = { $count } 个服务（如 { $first }）的检查请求的是地址而不是服务名称，可能由服务器的默认站点应答；请为每个检查设置 `host` 或 `server_name`
 status-client-certificate = 客户端证书 `{ $name }` { $end }
 status-cluster = 集群 { $name }：{ $text }

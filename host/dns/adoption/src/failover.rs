@@ -25,6 +25,7 @@ use portolan_types::{message, now_ms};
 use portolan_verify::Verdict;
 use serde_json::{Value, json};
 
+use self::default_check::WebChecks;
 pub use self::spec::{CheckedServer, FailoverServer, NameFailover, NameFailoverSpec};
 use self::takeover::{Takeover, check_families, replaced};
 use self::zone::{Home, LOCAL};
@@ -167,8 +168,9 @@ impl Adoption {
             ));
         }
         let Candidate { service, servers } = candidate;
-        if spec.check.is_none() {
-            notes.extend(service.check.as_ref().and_then(default_check::weakness));
+        if let Some(check) = service.check.as_ref().filter(|_| spec.check.is_none()) {
+            notes.extend(default_check::weakness(check));
+            notes.extend(default_check::shallowness(check, &spec.name));
         }
         Ok(NameFailover {
             answers: self.answers(&service, watched).await?,
@@ -267,7 +269,10 @@ impl Adoption {
             site.addresses.iter().map(move |it| own.unwrap_or(*it))
         });
         let (addresses, visitor) = (Vec::from_iter(dialled), self.steering.health.visitor());
-        let web = default_check::web_checks(visitor, &spec.name, &addresses).await;
+        let web = match default_check::web_checks(visitor, &spec.name, &addresses).await {
+            WebChecks::Passed(checks) => checks,
+            WebChecks::Busy(check) => return with_check(check).await,
+        };
         let tcp = |port: u16| with_check(json!({"type": "tcp", "port": port}));
         let (web, https, http) =
             tokio::try_join!(try_join_all(web.into_iter().map(with_check)), tcp(443), tcp(80))?;

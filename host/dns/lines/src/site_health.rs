@@ -1,7 +1,8 @@
 //! Derives the health of a site's addresses, of its address families, and of the whole site from the health of single
 //! targets. Pure.
 //!
-//! An address serves a service if both the site's check and the service's check pass there. An address that the voters
+//! An address serves a service if both the site's check and the service's check pass there. The liveness of a site's
+//! member stands in only where neither check has a say, because a member may stop while its site serves on. An address that the voters
 //! cannot probe (because they have no IPv6, for instance) gets the health of the site's other addresses.
 
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ pub struct SiteHealth {
     /// The health of the site as a whole: that of its better address family.
     pub whole: Health,
     addresses: BTreeMap<Family, Vec<(IpAddr, Health)>>,
+    /// The families in which no check of the site stands behind `addresses`, so that a service's check overrules them.
+    unchecked: Vec<Family>,
 }
 
 impl SiteHealth {
@@ -47,12 +50,20 @@ impl SiteHealth {
         for each in addresses.values_mut() {
             fill_in(each, whole);
         }
-        Self { whole, addresses }
+        let unchecked = Family::ALL.into_iter().filter(|_| site.check.is_none()).collect();
+        Self { whole, addresses, unchecked }
+    }
+
+    /// Makes every service need the site's member too, even one whose own check passes.
+    #[must_use]
+    pub fn needing_member(self) -> Self {
+        Self { unchecked: vec![], ..self }
     }
 
     /// Marks all addresses of `families` as down, because their uplink is down.
     pub fn without(mut self, site: &Site, families: impl Iterator<Item = Family>) -> Self {
         for family in families {
+            self.unchecked.retain(|it| *it != family);
             for (_, health) in self.addresses.get_mut(&family).into_iter().flatten() {
                 *health = Health::Down;
             }
@@ -81,7 +92,10 @@ impl SiteHealth {
         let mut each = self.addresses.get(&family).cloned().unwrap_or_default();
         for (address, health) in &mut each {
             if let Some(target) = targets::of_service_at(service, site, *address) {
-                *health = health.and(health_of(&target));
+                *health = match health_of(&target) {
+                    own if own != Health::Unknown && self.unchecked.contains(&family) => own,
+                    own => health.and(own),
+                };
             }
         }
         let health = Self::of_family(site, &each);
@@ -137,6 +151,26 @@ mod tests {
         assert_eq!(judged(2, [Down, Up, Up]), [Up, Down, Up]);
         assert_eq!(judged(2, [Down, Up, Down]), [Down; 3]);
         assert_eq!(judged(1, [Down, Pending, Down]), [Pending, Pending, Down]);
+    }
+
+    #[test]
+    fn a_services_check_overrules_a_stopped_member_but_not_a_dead_uplink() {
+        let site = json!({"code": "sh", "addresses": {"ipv4": ["192.0.2.1"]}, "member": 1});
+        let site: Site = serde_json::from_value(site).unwrap();
+        let known = [((site.code.clone(), Family::Ipv4), site.fixed(Family::Ipv4).to_vec())];
+        let judged = |health: &SiteHealth, check, own| {
+            let service = json!({"name": "www", "zone": "a.test", "record": "www", "check": check});
+            let service = serde_json::from_value(service).unwrap();
+            health.for_service(&service, &site, Family::Ipv4, |_| own)[0].1
+        };
+        let (stopped, icmp) =
+            (SiteHealth::of(&site, &known.into(), |_| Down), json!({"type": "icmp"}));
+        for (own, expected) in [(Up, Up), (Pending, Pending), (Down, Down), (Unknown, Down)] {
+            assert_eq!(judged(&stopped, icmp.clone(), own), expected);
+        }
+        assert_eq!(judged(&stopped, json!(null), Up), Down);
+        assert_eq!(judged(&stopped.clone().needing_member(), icmp.clone(), Up), Down);
+        assert_eq!(judged(&stopped.without(&site, [Family::Ipv4].into_iter()), icmp, Up), Down);
     }
 
     #[test]

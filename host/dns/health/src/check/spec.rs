@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -70,6 +71,13 @@ pub struct HttpCheck {
     pub headers: BTreeMap<String, String>,
     /// The names of the sealed credentials that are sent with the request.
     pub credentials: Vec<String>,
+}
+
+impl HttpCheck {
+    /// Whether an answer with one of these statuses passes the check, whatever its body.
+    pub fn accepts_any(&self, mut statuses: Range<u16>) -> bool {
+        self.body.is_none() && statuses.any(|it| self.status.iter().any(|good| good.contains(it)))
+    }
 }
 
 /// The method of a request.

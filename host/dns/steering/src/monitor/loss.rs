@@ -70,8 +70,8 @@ impl LossVerdicts {
         let checks = || site.check.iter().chain(service.check_at(&site.code));
         let patience_s = self.detected.patience_s(service);
         let time = |check: &Check| Tally::detection_ms(&check.pace, patience_s);
-        let of_member =
-            self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
+        let of_member = (self.misses_member && checks().next().is_none())
+            .then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
         // Normally the Raft voters decide whether a site is down. If too few of them can run any health check, the
         // members that probe from inside the ISP lines decide. They take twice as long, because they must first rule

@@ -56,7 +56,7 @@ impl<'a> OwnChecks<'a> {
         let service = &self.snapshot.services.get(&*line.service)?.document;
         let site = &self.snapshot.sites.get(site.as_str())?.document;
         let health_of = |target: &Target| self.health_of(target);
-        let health = SiteHealth::of(site, &self.addresses, health_of);
+        let health = SiteHealth::of(site, &self.addresses, health_of).needing_member();
         Some((site, health.for_service(service, site, line.family, health_of)))
     }
 

@@ -6,6 +6,7 @@ use std::convert::Infallible;
 
 use portolan_consensus::{Consistency, Member};
 use portolan_dns::ZoneName;
+use portolan_health::{Check, CheckKind};
 use portolan_lines::{SiteState, names_no_host};
 use portolan_nameserver::{LinesView, served_zones, signed_zones};
 use portolan_steering::{Overview, SiteView, Steering, SteeringError};
@@ -39,6 +40,7 @@ impl ConditionSource for Dns<'_> {
             troubles: troubles.into_iter().flatten().collect(),
             warnings: nameless_checks(steering)
                 .into_iter()
+                .chain(redirect_checks(steering))
                 .chain(watched_zones(steering))
                 .chain(overload(steering, id))
                 .collect(),
@@ -109,6 +111,25 @@ fn nameless_checks(steering: &Steering) -> Option<Message> {
         "status-checks-services-such-ask-address",
         "the checks of {count} services, such as {first}, ask for the address and not for the service's name, so a \
          server's default site may answer them; give each a `host` or a `server_name`"
+    ))
+}
+
+/// Warns about plain HTTP checks that a redirect passes. That is usually the front server's redirect to HTTPS.
+fn redirect_checks(steering: &Steering) -> Option<Message> {
+    let is_redirect = |it: &Check| match &it.kind {
+        CheckKind::Http(http) => {
+            http.tls.is_none() && http.port == 80 && http.accepts_any(300..400)
+        }
+        _ => false,
+    };
+    let snapshot = steering.store.snapshot();
+    let services = snapshot.services.values().map(|it| &it.document);
+    let mut found = services.filter(|it| it.check.as_ref().is_some_and(is_redirect));
+    let (first, count) = (&found.next()?.name, 1 + found.count());
+    Some(message!(
+        "status-checks-pass-with-redirect",
+        "a redirect on port 80 passes the checks of {count} services, such as {first}, so a dead application may keep \
+         its name; give each a path that the application answers, with `portolan dns service set NAME --check-http URL`"
     ))
 }
 

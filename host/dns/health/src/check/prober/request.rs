@@ -136,16 +136,17 @@ async fn judge(
     wanted: &str,
 ) -> Result<(), ProbeFailure> {
     check_status(response.status(), check)?;
-    let found =
-        holds(response.into_body(), wanted.as_bytes()).await.map_err(|error| broken(&error))?;
-    match found {
-        true => Ok(()),
-        false => Err(ProbeFailure::Down(message!(
-            "check-body-not-hold",
-            "the body does not hold `{wanted}`",
-            wanted = wanted.escape_debug()
-        ))),
-    }
+    let found = search(response.into_body(), wanted.as_bytes()).await;
+    let wanted = wanted.escape_debug().to_string();
+    Err(ProbeFailure::Down(match found.map_err(|error| broken(&error))? {
+        Search::Found => return Ok(()),
+        Search::Missing => message!("check-body-not-hold", "the body does not hold `{wanted}`"),
+        Search::GivenUp => message!(
+            "check-body-start-not-hold",
+            "the first {kib} KiB of the body do not hold `{wanted}`, and the rest is not read",
+            kib = MAX_BODY / 1024
+        ),
+    }))
 }
 
 fn check_status(status: StatusCode, check: &HttpCheck) -> Result<(), ProbeFailure> {
@@ -162,8 +163,16 @@ fn check_status(status: StatusCode, check: &HttpCheck) -> Result<(), ProbeFailur
     )))
 }
 
-/// Whether the part of `body` that is read contains `wanted`. Does not wait for the rest.
-async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> {
+/// The result of looking for a text in a body.
+enum Search {
+    Found,
+    Missing,
+    /// The first `MAX_BODY` bytes lack the text.
+    GivenUp,
+}
+
+/// Looks for `wanted` in `body`. Does not wait for the rest once it is found.
+async fn search(mut body: Incoming, wanted: &[u8]) -> Result<Search, hyper::Error> {
     let mut read: Vec<u8> = Vec::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else {
@@ -175,13 +184,13 @@ async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> 
         let room = MAX_BODY - read.len();
         read.extend_from_slice(&data[..data.len().min(room)]);
         if read[new_from..].windows(wanted.len().max(1)).any(|part| part == wanted) {
-            return Ok(true);
+            return Ok(Search::Found);
         }
         if read.len() == MAX_BODY {
-            break;
+            return Ok(Search::GivenUp);
         }
     }
-    Ok(false)
+    Ok(Search::Missing)
 }
 
 fn broken(error: &hyper::Error) -> ProbeFailure {

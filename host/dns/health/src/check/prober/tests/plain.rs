@@ -101,7 +101,9 @@ async fn the_body_must_hold_the_text_within_its_first_64_kib() {
         Manner::say(&format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}"))
     };
     let wanted = json!({"body": "all is ok"});
-    let missing = Some("the body does not hold `all is ok`".to_owned());
+    let missing = Some(
+        "the first 64 KiB of the body do not hold `all is ok`, and the rest is not read".to_owned(),
+    );
     assert_eq!(verdict_on(body(0), wanted.clone()).await, None);
     assert_eq!(verdict_on(body(64 * 1024 - 9), wanted.clone()).await, None);
     assert_eq!(verdict_on(body(64 * 1024 - 8), wanted.clone()).await, missing);
