@@ -8,6 +8,7 @@ use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::identity::read_key;
 use crate::{Identity, TlsError, read_certificates};
 
 /// The paths of the operator's certificate files. Without them, a member presents the group's certificate.
@@ -95,6 +96,7 @@ impl PemSet {
     pub fn parse(&self) -> Result<CertificateSet, TlsError> {
         let mut set = CertificateSet::default();
         if let (Some(chain), Some(key)) = (&self.certificate, &self.key) {
+            key.parse(read_key)?;
             let identity = chain.parse(|chain| Identity::from_pem(chain, &key.text))?;
             set.identity = Some(Arc::new(identity));
         }
@@ -147,6 +149,15 @@ mod tests {
         assert!(changed != pem);
         let error = changed.clients.parse().unwrap_err().to_string();
         assert!(error.contains("tls.certificate") && error.contains("chain.pem"), "{error}");
+        let header = "PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n";
+        for encrypted in [
+            one.key_pem().replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY"),
+            one.key_pem().replacen("PRIVATE KEY-----\n", header, 1),
+        ] {
+            std::fs::write(path("key.pem"), encrypted).unwrap();
+            let error = files.read().unwrap().clients.parse().unwrap_err().to_string();
+            assert!(error.contains("key.pem") && error.contains("passphrase"), "{error}");
+        }
         std::fs::remove_file(path("key.pem")).unwrap();
         let error = files.read().err().unwrap().to_string();
         assert!(error.contains("tls.key"), "{error}");

@@ -16,6 +16,20 @@ use crate::{Fingerprint, TlsError, pem_text, provider, read_certificates};
 
 /// The lifetime of a self-signed certificate. A daemon uses such a certificate only until a group adds it as a member.
 const SELF_SIGNED_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
+const ENCRYPTED: &[u8] = b"ENCRYPTED";
+
+/// Reads a private key from PEM. The parser's own error is left out, because it may quote the key.
+pub(crate) fn read_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    // PKCS #8 says so in its label, and the older formats in a header.
+    let is_encrypted = pem.windows(ENCRYPTED.len()).any(|it| it == ENCRYPTED);
+    PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::Unreadable {
+        what: "private key",
+        reason: match is_encrypted {
+            true => "it has a passphrase; remove that with `openssl pkey`".to_owned(),
+            false => "there is no whole key in PEM".to_owned(),
+        },
+    })
+}
 
 /// A certificate with its private key. `Debug` does not show the key.
 pub struct Identity {
@@ -46,13 +60,7 @@ impl Identity {
     /// # Errors
     /// When the chain or the key is damaged, or they do not belong together.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
-        let identity = Self {
-            chain: read_certificates(chain)?,
-            key: PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Unreadable {
-                what: "private key",
-                reason: error.to_string(),
-            })?,
-        };
+        let identity = Self { chain: read_certificates(chain)?, key: read_key(key)? };
         identity.certified()?;
         Ok(identity)
     }
