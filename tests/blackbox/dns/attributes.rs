@@ -1,5 +1,6 @@
 //! What a user has set at the vendor survives, judged by the records of the vendor's stand-in.
 
+mod files;
 mod refused;
 mod watching;
 mod whole_name;

@@ -137,6 +137,11 @@ impl Attributes {
         shared.map(|(_, (name, value))| (name.clone(), value.clone())).collect()
     }
 
+    /// `text`, followed by the attributes in brackets if there are any.
+    pub fn after(&self, text: impl fmt::Display) -> String {
+        if self.is_empty() { text.to_string() } else { format!("{text} ({self})") }
+    }
+
     /// Checks the limits that hold at every provider.
     pub fn check(&self) -> Result<(), InvalidField> {
         let is_name = |name: &str| {

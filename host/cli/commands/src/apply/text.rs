@@ -54,10 +54,11 @@ fn change(change: &StateChange) -> Vec<String> {
         (before, after) => {
             let title = title(if before.is_none() { '+' } else { '-' });
             let fields = before.iter().chain(after).flatten();
-            // For a record set, print only the TTL and the values: the title already identifies the set.
+            // For a record set, print only the TTL, the values and the attributes: the title already identifies the set.
             if change.kind == "record set" {
-                let data = fields.filter(|(key, _)| ["ttl", "values"].contains(&key.as_str()));
-                let data = Vec::from_iter(data.map(|(_, value)| plain(value)));
+                let field = |key| before.iter().chain(after).find_map(|it| it.get(key).map(plain));
+                let data =
+                    Vec::from_iter(["ttl", "values", "attributes"].into_iter().filter_map(field));
                 let adopts = after.as_ref().is_some_and(|it| it.contains_key("adopt"));
                 let adopts = if adopts { " (adopt)" } else { "" };
                 return vec![format!("{title}: {}{adopts}", data.join(" "))];

@@ -109,10 +109,12 @@ impl Row {
 
 fn change(action: &ActionView) -> Row {
     let changes = action.action != ActionKind::None;
-    let (sign, what) = match (changes, &action.before, &action.after) {
-        (true, None, Some(after)) => (Sign::Created, after.to_string()),
+    let before = action.before.as_ref().map(|it| action.attributes_before.after(it));
+    let after = action.after.as_ref().map(|it| action.attributes_after.after(it));
+    let (sign, what) = match (changes, before, after) {
+        (true, None, Some(after)) => (Sign::Created, after),
         (true, Some(before), Some(after)) => (Sign::Updated, format!("{before} -> {after}")),
-        (true, Some(before), None) => (Sign::Deleted, before.to_string()),
+        (true, Some(before), None) => (Sign::Deleted, before),
         (true, None, None) => (Sign::Updated, action.action.as_str().to_owned()),
         (false, ..) => (Sign::Stays, "stays".to_owned()),
     };

@@ -124,7 +124,7 @@ impl Records {
     }
 
     /// A dry run of [`Records::put`]: returns the same error or response, with the current revision, and stores
-    /// nothing.
+    /// nothing. Instead of refusing an attribute, it lists those that the providers have.
     pub async fn try_put(
         &self,
         zone: &str,
@@ -160,6 +160,13 @@ impl Records {
         }
         let lines = records.iter().map(|set| &set.key.line).collect();
         self.check_lines(&zone, "records", lines, &Scope::Zone).await?;
+        // An import learns from a dry run which attributes of its file it has to leave out.
+        if !options.dry_run
+            && let Some((key, reason)) =
+                self.with_unfit_attributes(&zone, &records).await?.pop_first()
+        {
+            return Err(SteeringError::invalid("records", message!("{key}: {reason}")));
+        }
         let recorder = Recorder::replacement(&self.store);
         let edited = until_settled(|| async {
             let read = self.read(&zone, &Scope::Zone).await?;

@@ -177,7 +177,11 @@ fn document(state: &DeltaState) -> Value {
 fn text(state: &DeltaState, other: Option<&DeltaState>) -> String {
     if let DeltaState::Set(set) = state {
         let only_here = matches!(other, Some(DeltaState::Set(other)) if set.adopt && !other.adopt);
-        return format!("{}{}", set.data(), if only_here { " (adopt)" } else { "" });
+        return format!(
+            "{}{}",
+            set.attributes.after(set.data()),
+            if only_here { " (adopt)" } else { "" }
+        );
     }
     let (own, other) = (document(state), other.map_or(Value::Null, document));
     let objects = [&own, &other].into_iter().filter_map(Value::as_object);

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_dns::{ActionKind, BindingName, Plan, RecordData, RecordKey, Refusal, ZoneName};
+use portolan_dns::{
+    Action, ActionKind, Attributes, BindingName, Plan, RecordData, RecordKey, RecordSet, Refusal,
+    ZoneName,
+};
 use portolan_steering_store::{ActiveCopy, RecordTroubleKind, Scope, SteeringError, zone_name};
 use portolan_types::{Message, ToMessage as _};
 use schemars::JsonSchema;
@@ -55,6 +58,12 @@ pub struct ActionView {
     /// The record set's data after the action.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
+    /// The attributes, such as `proxied`, that the set has before the action and loses or changes through it.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes_before: Attributes,
+    /// The attributes that the action sets or changes.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes_after: Attributes,
     /// Why the action is planned.
     pub reason: Message,
     /// Why the leader's last attempt at this change failed.
@@ -167,16 +176,35 @@ impl PlanView {
     }
 }
 
-impl From<Plan> for PlanView {
-    fn from(plan: Plan) -> Self {
-        let actions = plan.actions.into_iter().map(|action| ActionView {
+impl From<Action> for ActionView {
+    fn from(action: Action) -> Self {
+        let had = action.before.as_ref().map(RecordSet::shared_attributes).unwrap_or_default();
+        // An attribute that a change does not name stays as it is.
+        let has = match &action.after {
+            _ if action.kind == ActionKind::None => had.clone(),
+            Some(after) => after.shared_attributes().over(Some(&had)),
+            None => Attributes::default(),
+        };
+        let (had, has) = (had.that_are_set(), has.that_are_set());
+        let beyond = |one: &Attributes, other: &Attributes| {
+            one.0.clone().into_iter().filter(|(name, it)| other.0.get(name) != Some(it)).collect()
+        };
+        Self {
             action: action.kind,
             key: action.key,
             before: action.before.map(|set| set.data),
             after: action.after.map(|set| set.data),
+            attributes_before: beyond(&had, &has),
+            attributes_after: beyond(&has, &had),
             reason: action.reason,
             error: None,
-        });
+        }
+    }
+}
+
+impl From<Plan> for PlanView {
+    fn from(plan: Plan) -> Self {
+        let actions = plan.actions.into_iter().map(ActionView::from);
         let view = |refusal: Refusal| RefusalView { key: refusal.key, reason: refusal.reason };
         // `collect` reuses the allocation of the much larger `Action`s, so shrink it.
         let mut actions: Vec<ActionView> = actions.collect();

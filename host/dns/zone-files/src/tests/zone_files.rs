@@ -91,12 +91,12 @@ fn cloudflares_export_keeps_its_meaning_or_names_the_loss() {
     let (mut file, sets) = read(
         "example.com. 1 IN CNAME pages.example.net. ; cf_tags=cf-proxied:false
 app.example.com. 1 IN A 198.51.100.1 ; the app cf_tags=eu,team:\"a,b\",cf-proxied:true
-app.example.com. 1 IN TXT \"a\"
+app.example.com. 1 IN TXT \"a\" ; for the mail
 ",
     );
     let expected = [
         "app A: 300 198.51.100.1 (comment=the app; proxied=true; tags=eu,team:a,b)",
-        "app TXT: 300 \"a\"",
+        "app TXT: 300 \"a\" (comment=for the mail)",
         "example.com ALIAS: 300 pages.example.net (proxied=false)",
     ];
     assert_eq!(listed(&sets), expected);

@@ -230,7 +230,7 @@ impl Reader<'_> {
             ttl: self.ttl(record)?,
             values: vec![value],
             adopt: marks.adopt,
-            attributes: vendors::attributes_of_cloudflare(comment)?,
+            attributes: vendors::attributes_of_cloudflare(comment, self.is_of_cloudflare)?,
         };
         if !self.file.is_complete && !key.name.is_plain() {
             self.note_once(

@@ -36,9 +36,14 @@ pub(super) fn is_vendors_server(host: &str) -> bool {
     host.split('.').skip(1).any(is_vendor)
 }
 
-/// The attributes in a comment of Cloudflare's export: `the shop cf_tags=team:web,cf-proxied:true`.
-pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Message> {
-    let Some((text, tags)) = comment.split_once("cf_tags=") else {
+/// The attributes in a comment of Cloudflare's export: `the shop cf_tags=team:web,cf-proxied:true`. A record without
+/// tags has only its comment, so that counts if the file `is_of_cloudflare`.
+pub(super) fn attributes_of_cloudflare(
+    comment: &str,
+    is_of_cloudflare: bool,
+) -> Result<Attributes, Message> {
+    let untagged = is_of_cloudflare.then_some((comment, ""));
+    let Some((text, tags)) = comment.split_once("cf_tags=").or(untagged) else {
         return Ok(Attributes::default());
     };
     let (mut all, mut own) = (Attributes::default(), BTreeSet::new());

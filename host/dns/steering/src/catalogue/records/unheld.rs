@@ -3,15 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::{Desired, DomainName, LineCode, RecordKey, ZoneName};
-use portolan_steering_store::{Scope, SteeringError};
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{AttributeSchema, Desired, DomainName, LineCode, RecordKey, ZoneName};
+use portolan_steering_store::{DesiredSets, Scope, SteeringError};
 use portolan_types::{Message, message};
 
 use super::Records;
 use super::refusals::refused_by_all;
+use crate::catalogue::attributes::schemas_of;
 
 impl Records {
-    /// Returns the sets whose line, type or values no provider of the zone supports, each with the reason.
+    /// Returns the sets whose line, type, values or attributes no provider of the zone supports, each with the reason.
     pub async fn unheld(
         &self,
         zone: &ZoneName,
@@ -41,6 +43,38 @@ impl Records {
                 checked => checked?,
             }
         }
+        reasons.extend(self.with_unfit_attributes(zone, sets).await?);
         Ok(reasons)
+    }
+
+    /// Returns the sets that turn on an attribute which the zone's providers do not have in that form, each with the
+    /// reason. They would be written without it. An attribute that is stored with that value already is not checked, and
+    /// neither is any while a provider cannot be asked.
+    pub(super) async fn with_unfit_attributes(
+        &self,
+        zone: &ZoneName,
+        sets: &[Desired],
+    ) -> Result<BTreeMap<RecordKey, Message>, SteeringError> {
+        let sets = Vec::from_iter(sets.iter().filter(|it| !it.attributes.is_empty()));
+        if sets.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let Ok(schemas) = schemas_of(&self.connections, zone).await else {
+            return Ok(BTreeMap::new());
+        };
+        let scope = Scope::Names(sets.iter().map(|it| it.key.name.clone()).collect());
+        let stored = self.store.at_names::<DesiredSets>(zone, &scope, Stale).await?;
+        let stored = stored.into_documents().flat_map(|it| it.records);
+        let stored = BTreeMap::from_iter(stored.map(|it| (it.key, it.attributes)));
+        let unfit = sets.into_iter().filter_map(|Desired { key, attributes, .. }| {
+            let is_stored =
+                |name, value| stored.get(key).and_then(|it| it.0.get(name)) == Some(value);
+            let mut new =
+                attributes.0.iter().filter(|(name, it)| it.is_set() && !is_stored(*name, *it));
+            let reason = new
+                .find_map(|(name, it)| AttributeSchema::fit(&schemas, &key.rtype, name, it).err());
+            Some((key.clone(), reason?))
+        });
+        Ok(unfit.collect())
     }
 }
