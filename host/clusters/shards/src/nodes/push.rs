@@ -220,14 +220,15 @@ impl Nodes {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
         };
-        let (before, theirs) =
-            tokio::join!(self.probe(cluster, node), self.probe(cluster, successor));
-        let theirs = theirs.ok();
+        let theirs = self.probe(cluster, successor).await.ok();
         // Do not fence the old master while its successor still replicates from it: the successor needs that
         // replication link to catch up before it takes over. If the old master has restarted, there is no such link.
-        let is_followed = theirs.as_ref().is_some_and(|theirs| {
-            theirs.is_linked && before.ok().is_none_or(|it| it.shares_history_with(theirs))
-        });
+        let is_followed = match theirs.as_ref().filter(|it| it.is_linked) {
+            Some(theirs) => {
+                self.probe(cluster, node).await.ok().is_none_or(|it| it.shares_history_with(theirs))
+            }
+            None => false,
+        };
         if is_followed || self.door(cluster).fence(node).await.is_err() {
             return;
         }
