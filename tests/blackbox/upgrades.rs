@@ -247,7 +247,15 @@ async fn the_data_of_every_release_is_read() {
         let contents: Contents = serde_json::from_slice(&contents).unwrap();
         let rows = rows(&release).await;
         for (key, row) in contents.rows.iter().filter(|it| it.0 != LEVEL_ROW) {
-            assert_eq!(rows.get(key), Some(row), "{}: {key}", release.display());
+            // The leader deletes an invitation that has expired since the fixture was made.
+            let is_expired = key.starts_with("system/tls/invitations/") && {
+                let stored: Value = serde_json::from_str(&row.0).unwrap();
+                let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+                u128::from(stored["document"]["expires_ms"].as_u64().unwrap()) < now_ms
+            };
+            if !is_expired || rows.contains_key(key) {
+                assert_eq!(rows.get(key), Some(row), "{}: {key}", release.display());
+            }
         }
         if let Some((_, created, _)) = contents.rows.get(LEVEL_ROW) {
             assert_eq!(rows[LEVEL_ROW].1, *created, "the level was raised, not lost");
