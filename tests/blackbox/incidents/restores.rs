@@ -61,14 +61,25 @@ async fn kvrocks_is_restored() {
     follows_the_manual(Scene::new(&RedisOptions::new(Flavour::Kvrocks), 2, 2).await).await;
 }
 
-/// Restores the master of a set without asking Portolan, after its replica has taken over.
-async fn restored_after_failover() -> Scene {
+async fn replica_set() -> Scene {
     let options = with_snapshots(RedisOptions::standalone(Flavour::Redis7)).with_config_file();
-    let mut scene = Scene::replica_set(&options, 2).await;
+    Scene::replica_set(&options, 2).await
+}
+
+async fn kvrocks_cluster() -> Scene {
+    Scene::new(&RedisOptions::new(Flavour::Kvrocks), 1, 2).await
+}
+
+/// Restores a master without asking Portolan, after its replica has taken over.
+async fn restored_after_failover(mut scene: Scene) -> Scene {
     scene.write(KEYS).await;
     scene.all_follow(0).await;
     let backup = scene.nodes[0].back_up().await;
     scene.nodes[0].call(&["FLUSHALL"]).await;
+    if scene.nodes[0].flavour() == Flavour::Kvrocks {
+        // Its replicas do not show a flush, so a probe has to see it.
+        scene.all_follow(0).await;
+    }
     scene.nodes[0].shut_down().await;
     scene.nodes[0].put_in_place(&backup);
     scene.is_master(0, 1).await;
@@ -89,26 +100,55 @@ impl Scene {
         })
         .await;
         let refusal = self.nodes[node].call(&["DEL", "absent"]).await.text();
-        assert!(refusal.contains("READONLY"), "{refusal}");
+        assert!(refusal.contains("READONLY") || refusal.starts_with("MOVED"), "{refusal}");
+    }
+}
+
+async fn waits_for_the_operator(start: impl AsyncFn() -> Scene) {
+    for (flag, master, keys) in [(" --keep-data", 0, KEYS), ("", 1, 0)] {
+        let scene = restored_after_failover(start().await).await;
+        portolan(&scene.group, &(scene.awaits_adoption(0).await + flag)).await;
+        scene.all_follow(master).await;
+        scene.is_calm().await;
+        assert_eq!(scene.nodes[master].keys().await.len(), keys);
+        assert_eq!(scene.nodes[master].call(&["DEL", "absent"]).await.text(), "0");
     }
 }
 
 #[tokio::test]
 async fn a_restore_that_comes_after_the_failover_waits_for_the_operator() {
-    for (flag, master, keys) in [(" --keep-data", 0, KEYS), ("", 1, 0)] {
-        let scene = restored_after_failover().await;
-        portolan(&scene.group, &(scene.awaits_adoption(0).await + flag)).await;
-        scene.all_follow(master).await;
-        scene.is_calm().await;
-        assert_eq!(scene.nodes[master].keys().await.len(), keys);
+    waits_for_the_operator(replica_set).await;
+}
+
+#[tokio::test]
+async fn a_replaced_master_of_a_kvrocks_cluster_keeps_its_restored_data() {
+    needs_kvrocks!();
+    waits_for_the_operator(kvrocks_cluster).await;
+}
+
+const WAYS_OF_LEAVING: [&str; 3] =
+    ["node delete ns/c 0 ID", "cluster delete ns/c", "cluster set ns/c --mode watch"];
+
+#[tokio::test]
+async fn a_restored_node_of_a_kvrocks_cluster_leaves_with_its_data_and_without_slots() {
+    needs_kvrocks!();
+    for command in WAYS_OF_LEAVING {
+        let mut scene = restored_after_failover(kvrocks_cluster().await).await;
+        scene.nodes[0].restart().await;
+        scene.is_read_only(0).await;
+        let id = scene.shown(0).await["id"].as_str().unwrap().to_owned();
+        portolan(&scene.group, &command.replace("ID", &id)).await;
+        let restored = &scene.nodes[0];
+        assert_eq!(restored.info("role").await.as_deref(), Some("master"), "{command}");
+        assert!(restored.call(&["DEL", "absent"]).await.text().starts_with("MOVED"), "{command}");
+        assert_eq!(restored.keys().await.len(), KEYS, "{command}");
     }
 }
 
 #[tokio::test]
 async fn leaving_ends_a_quarantine_and_keeps_the_data() {
-    for command in ["node delete ns/c 0 ID", "cluster delete ns/c", "cluster set ns/c --mode watch"]
-    {
-        let scene = restored_after_failover().await;
+    for command in WAYS_OF_LEAVING {
+        let scene = restored_after_failover(replica_set().await).await;
         let id = scene.shown(0).await["id"].as_str().unwrap().to_owned();
         portolan(&scene.group, &command.replace("ID", &id)).await;
         let restored = &scene.nodes[0];

@@ -133,6 +133,7 @@ cluster-left-unreached = { $addr } 未被释放，因为它{ $error }；请稍�
 cluster-left-user-line = 如果节点重写过配置文件，其中会有一行 `user default`，它会覆盖 `requirepass`；在该文件中修改密码之前，请先删除这一行
 cluster-left-withholding = { $addr } 仍不发送全量副本，因为从节点可能保存着它已丢失的数据；请先比较两者，再运行 `{ $command }`
 cluster-left-without-majority-masters = 集群将失去多数主节点
+cluster-left-without-slots = { $addr } 保留自己的数据，但不负责任何槽
 cluster-left-writable-again = { $addr } 此前是只读的，现已带着自己的数据重新接受写入；请勿让主节点的客户端连到它
 cluster-limit-disk = 磁盘
 cluster-line-for-generated-configuration = 如果服务器的配置在每次启动时重新生成，请加入这一行：`{ $line }`，Portolan 靠它识别这些服务器。

@@ -56,6 +56,7 @@ async fn release_kvrocks(
         ))
     };
     if is_sharded {
+        kvrocks.lift_quarantine(node).await?;
         if !kvrocks.probe(node).await?.is_held {
             return Ok(());
         }
@@ -82,7 +83,7 @@ async fn remove_mark(
 ) -> Result<(), NodeError> {
     let probe = engine.probe(node).await?;
     if probe.is_quarantined {
-        engine.quarantine(node, false).await?;
+        engine.lift_quarantine(node).await?;
     }
     let is_fenced = probe.is_fenced && !probe.is_quarantined;
     if was_restrained || is_fenced || probe.cluster_state != ClusterState::Outside {

@@ -39,9 +39,14 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Makes a master outside cluster mode refuse writes and new replicas, or ends that. The server keeps its data, and
-    /// none of its settings is changed.
-    async fn quarantine(&self, _: &NodeAccess, _is_imposed: bool) -> Result<(), NodeError> {
+    /// Makes a master refuse writes and new replicas. The server keeps its data, and none of its settings is changed.
+    /// In cluster mode, it redirects its clients to the masters of `topology`.
+    async fn quarantine(&self, _: &NodeAccess, _topology: &Topology) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Makes a server in quarantine a master again. In cluster mode, it gets no slots back.
+    async fn lift_quarantine(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
     }
 

@@ -6,6 +6,7 @@ mod hold;
 mod log;
 mod migrate;
 mod probe;
+mod quarantine;
 mod resync;
 mod text;
 mod topology;
@@ -294,6 +295,14 @@ impl EngineCommands for Kvrocks {
 
     async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.fence_master(node).await
+    }
+
+    async fn quarantine(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
+        self.follow_nobody(node, topology).await
+    }
+
+    async fn lift_quarantine(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.stop_following_nobody(node).await
     }
 
     async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {

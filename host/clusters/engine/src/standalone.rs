@@ -17,7 +17,7 @@ use portolan_types::{Message, message};
 
 pub(crate) use self::mark::KVROCKS_MARK;
 pub use self::mark::{check_identity, tag_line, tagged_anew};
-pub(crate) use self::probe::FENCED;
+pub(crate) use self::probe::{FENCED, QUARANTINED};
 use self::session::NodeOperation;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::commands::EngineCommands;
@@ -299,8 +299,12 @@ impl EngineCommands for Standalone {
         self.change(node, NodeOperation::Fence).await.map(drop)
     }
 
-    async fn quarantine(&self, node: &NodeAccess, is_imposed: bool) -> Result<(), NodeError> {
-        self.change(node, NodeOperation::Quarantine(is_imposed)).await.map(drop)
+    async fn quarantine(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
+        self.change(node, NodeOperation::Quarantine(true)).await.map(drop)
+    }
+
+    async fn lift_quarantine(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.change(node, NodeOperation::Quarantine(false)).await.map(drop)
     }
 
     async fn mark_data(&self, node: &NodeAccess, mark: Option<DataMark>) -> Result<(), NodeError> {

@@ -23,14 +23,19 @@ pub(super) fn is_held(info: &str) -> bool {
 /// Formats the topology for `CLUSTERX SETNODES` at the node `id`, one line per node. If `is_held` is set and the node
 /// is a replica, its master is replaced by a made-up one, so that it cannot replicate.
 pub(super) fn lines_for(topology: &Topology, id: &NodeId, is_held: bool) -> String {
-    if !is_held {
-        return lines(topology);
-    }
-    let mut held = topology.clone();
-    let mut members = held.members.iter_mut();
-    match members.find(|member| member.id == *id && member.role == Role::Slave) {
-        Some(member) => member.master = NOBODY.parse().ok(),
-        None => return lines(topology),
-    }
-    format!("{}\n{NOBODY} 127.0.0.1 0 master -", lines(&held))
+    let held = is_held.then(|| lines_with_nobody(topology, id, ["127.0.0.1", "0"]));
+    held.flatten().unwrap_or_else(|| lines(topology))
+}
+
+/// Formats a topology in which the replica `id` follows a made-up master at this host and port. `None` if `id` is no
+/// replica.
+pub(super) fn lines_with_nobody(
+    topology: &Topology,
+    id: &NodeId,
+    [host, port]: [&str; 2],
+) -> Option<String> {
+    let mut changed = topology.clone();
+    let mut members = changed.members.iter_mut();
+    members.find(|it| it.id == *id && it.role == Role::Slave)?.master = NOBODY.parse().ok();
+    Some(format!("{}\n{NOBODY} {host} {port} master -", lines(&changed)))
 }

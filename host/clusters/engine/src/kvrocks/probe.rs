@@ -4,7 +4,7 @@ use portolan_types::{Message, message};
 use redis::Pipeline;
 
 use super::text::parse_version;
-use super::{Kvrocks, hold};
+use super::{Kvrocks, hold, quarantine};
 use crate::engine::Engine;
 use crate::info::process;
 use crate::info::{self, field, number};
@@ -67,6 +67,9 @@ impl Kvrocks {
             parse_version(&version)?.map_or(ClusterState::Outside, ClusterState::At);
         let mut probe = info::probe(&info, &id, cluster_state)?;
         probe.is_held = hold::is_held(&info);
+        if quarantine::is_quarantined(&info) {
+            (probe.role, probe.is_fenced, probe.is_quarantined) = (Role::Master, true, true);
+        }
         self.complete(node, probe, &info).await
     }
 

@@ -22,7 +22,7 @@ pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
 pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
 /// The fake master of a server in quarantine, of any kind. The address itself tells every member, and every later
 /// leader, that an operator has to decide about the server's data.
-pub(super) const QUARANTINED: [&str; 2] = ["127.0.0.1", "8"];
+pub(crate) const QUARANTINED: [&str; 2] = ["127.0.0.1", "8"];
 
 /// The state of a node outside cluster mode, read in one request: the identity and topology version in its settings,
 /// its probe, and its `INFO`.

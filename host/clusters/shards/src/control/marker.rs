@@ -105,8 +105,10 @@ impl Marker {
 impl Nodes {
     /// Writes the first mark of a replica set that has just come under management, so that its data has the mark
     /// when the request is answered. The probe rounds try again if this fails.
-    pub(crate) async fn mark_first(&self, cluster: &Cluster, seen: &[ProbeResult]) -> Option<()> {
-        let (shard, set) = markable(cluster, seen).zip(cluster.tag)?;
+    pub(crate) async fn mark_first(&self, cluster: &Cluster) -> Option<()> {
+        let set = cluster.tag.filter(|_| !cluster.mode.is_sharded())?;
+        let seen = self.probe_all(cluster).await;
+        let shard = markable(cluster, &seen)?;
         let (master, seen) = shard.master()?;
         let probe = seen.as_ref().ok().filter(|it| it.is_unfenced_master())?;
         let (engine, access) = self.reach(cluster, master).ok()?;

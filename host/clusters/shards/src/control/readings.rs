@@ -249,7 +249,9 @@ impl StoredReadings {
         }
         let mut readings = Readings { histories: self.histories.clone(), ..Readings::default() };
         for (_, node) in cluster.nodes().filter(|_| store.is_at_level_5()) {
-            let is_judged = node.role == Role::Master || !cluster.mode.is_sharded();
+            let may_be_demoted = !cluster.uses_gossip() && !node.has_synced;
+            let is_judged =
+                node.role == Role::Master || !cluster.mode.is_sharded() || may_be_demoted;
             let known = files.files(&node.id).filter(|_| is_judged);
             readings.files.extend(known.map(|it| (node.id.clone(), it.clone())));
         }

@@ -444,9 +444,13 @@ impl Door<'_> {
         }
     }
 
-    pub(super) async fn quarantine(self, node: &Node) -> Result<(), NodeError> {
+    pub(super) async fn quarantine(
+        self,
+        node: &Node,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
         match self.admit_doubtful(node).await? {
-            Some(access) => self.commands()?.quarantine(&access, true).await,
+            Some(access) => self.commands()?.quarantine(&access, topology).await,
             None => Ok(()),
         }
     }
@@ -454,7 +458,7 @@ impl Door<'_> {
     /// Ends the quarantine that `probe` shows.
     pub(super) async fn lift_quarantine(self, node: &Node, probe: &Probe) -> Result<(), NodeError> {
         let (_, access) = self.nodes.reach(self.cluster, node)?;
-        self.commands()?.quarantine(&pinned(access, probe), false).await
+        self.commands()?.lift_quarantine(&pinned(access, probe)).await
     }
 
     pub(crate) async fn save_settings(self, node: &Node) -> Result<(), NodeError> {

@@ -170,11 +170,17 @@ impl Nodes {
                 Err(NodeError::Loading)
             }
             Err(NodeError::Stranger(_)) => {
-                let text = message!(
-                    "cluster-left-writable-again",
-                    "{addr} was read-only, and takes writes again with its own data; keep the clients of the master away from it",
-                    addr = node.addr
-                );
+                let addr = &node.addr;
+                let text = match shard.cluster.mode.is_sharded() {
+                    true => message!(
+                        "cluster-left-without-slots",
+                        "{addr} keeps its own data, and serves no slots"
+                    ),
+                    false => message!(
+                        "cluster-left-writable-again",
+                        "{addr} was read-only, and takes writes again with its own data; keep the clients of the master away from it"
+                    ),
+                };
                 let lifted = self.lift_quarantine(shard.cluster, node).await;
                 lifted.map(|was_read_only| Vec::from_iter(was_read_only.then_some(text)))
             }

@@ -131,9 +131,10 @@ pub(super) fn may_be_in_doubt(cluster: &Cluster, node: &Node, probe: &Probe) -> 
 }
 
 /// Whether the server's data would be overwritten only because Portolan makes it a replica. A server that is configured
-/// as a replica copies its master anyway, and the data of a master is judged by `control::decide`.
+/// as a replica copies its master anyway, and so does one that learns of its successor by gossip. The data of a master is
+/// judged by `control::decide`.
 fn is_to_be_demoted(cluster: &Cluster, node: &Node, probe: &Probe) -> bool {
-    !cluster.mode.is_sharded() && (node.role, probe.role) == (Role::Slave, Role::Master)
+    !cluster.uses_gossip() && (node.role, probe.role) == (Role::Slave, Role::Master)
 }
 
 impl Nodes {

@@ -35,7 +35,10 @@ impl Nodes {
         let mut nodes = stored.document.nodes();
         match nodes.find(|(_, it)| (&it.id, &it.addr, it.role) == (&node.id, &node.addr, node.role))
         {
-            Some((_, node)) => self.door(&stored.document).quarantine(node).await,
+            Some((_, node)) => {
+                let desired = self.desired(cluster_ref, &stored.document).await;
+                self.door(&stored.document).quarantine(node, &desired.topology).await
+            }
             None => Ok(()),
         }
     }
@@ -54,7 +57,7 @@ impl Nodes {
         };
         let door = self.door(cluster);
         door.lift_quarantine(node, &probe).await?;
-        if probe.cluster_state != ClusterState::Outside {
+        if probe.cluster_state != ClusterState::Outside && !cluster.mode.is_sharded() {
             let restored = Node { adopted: probe.process, ..node.clone() };
             door.reset(&restored).await?;
             self.restore_originals(cluster, &restored, &[]).await?;

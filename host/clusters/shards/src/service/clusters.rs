@@ -161,9 +161,7 @@ impl Provisioner {
         self.store_new(&cluster_ref, &cluster).await?;
         let blockers = self.rehearse_new(&cluster_ref, &cluster).await;
         // The mark comes before the replicas do, so that their first copy has it.
-        if !mode.is_sharded() {
-            self.nodes.mark_first(&cluster, &self.nodes.probe_all(&cluster).await).await;
-        }
+        self.nodes.mark_first(&cluster).await;
         let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
         Ok(PushReport {
             warnings: [self.first_warnings(&cluster).await, blockers].concat(),

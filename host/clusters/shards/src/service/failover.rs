@@ -132,11 +132,13 @@ impl Failovers {
         // A replica that lacks only the last step of a migration does not count as a copy, unless the request gives that
         // step up. In a new shard, such a replica may have won an election and found itself without slots.
         let gives_up_step = request.force && here.is_err() && queue.is_unconfirmed_at(&master.id);
-        let known = Readings::load(&self.store, &cluster_ref).await.of(&master.id);
         let (replica, theirs) = match &request.preferred {
             Some(id) => preferred(shard, id)?,
-            None => chosen(shard, &views, known.as_ref(), gives_up_step)
-                .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?,
+            None => {
+                let known = Readings::load(&self.store, &cluster_ref).await.of(&master.id);
+                chosen(shard, &views, known.as_ref(), gives_up_step)
+                    .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?
+            }
         };
         let failover = Failover {
             failovers: self,

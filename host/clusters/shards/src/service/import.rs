@@ -51,8 +51,8 @@ impl Provisioner {
         if cluster.mode == ClusterMode::ReplicaSet && !cluster.is_watched {
             // Sending the topology also stores each node's id on its server, to recognise that server later.
             let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+            self.nodes.mark_first(&cluster).await;
             let seen = self.nodes.probe_all(&cluster).await;
-            self.nodes.mark_first(&cluster, &seen).await;
             // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
             // The leader checks this shortly afterwards.
             let are_several = self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);

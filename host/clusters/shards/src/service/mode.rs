@@ -130,9 +130,7 @@ impl Provisioner {
         });
         let managed = managed.await?;
         let mut push = self.nodes.push_to_all(cluster_ref, &managed, false).await;
-        if !managed.mode.is_sharded() {
-            self.nodes.mark_first(&managed, &self.nodes.probe_all(&managed).await).await;
-        }
+        self.nodes.mark_first(&managed).await;
         push.warnings.extend(managed.rival().map(Rival::objection));
         Ok(self.with_advice(cluster_ref, &managed, push).await)
     }
@@ -259,7 +257,7 @@ fn changes(cluster: &Cluster) -> Vec<Message> {
              Portolan leaves. `portolan cluster set --mark-data false` declines that."
         )
     });
-    let quarantine = is_set.then(|| {
+    let quarantine = (!cluster.uses_gossip()).then(|| {
         message!(
             "cluster-preview-quarantine",
             "A restored or unknown server at a replica's address is made read-only, and keeps its data until you decide."

@@ -33,11 +33,11 @@ const KVROCKS: &[(u64, &str, Story)] = &[
     (616, "a disk is full during a migration, and the target is emptied",
         &["$a: DiskFull", "no $a is mended", "migration-", "no migration-done", "$b restarts without all its data", "the target of migration"]),
     (7_344, "the replica that has an emptied master's writes is removed",
-        &["DeleteNode(0, NodeAddr(\"$a", "$b restarts without all", "$a was removed"]),
+        &["DeleteNode(0, NodeAddr(\"host3", "host1 restarts without all", "host3 was removed"]),
     (26, "a replica's full copy comes from a former master",
-        &["$a has up to 3 writes", "$a applies version 12", "$a was resynchronised"]),
+        &["host2 has up to 3 writes", "host2 applies version 12", "host2 was resynchronised"]),
     (3_206, "a full copy is ordered just before the master is replaced",
-        &["$a applies version *: Slave at 100", "no $a was resynchronised", "$b: Killed", "no $a was resynchronised", "takes over shard * from $b"]),
+        &["host5 applies version 10: Slave at 100", "no host5 was resynchronised", "host6: Killed", "no host5 was resynchronised", "host4 takes over"]),
     (60, "a shard's index shifts under a request",
         &["FailOver { shard: $s", "no FailOver { shard: $s", "shard-removed"]),
     (152, "a node is emptied just before a migration is committed",
@@ -78,7 +78,7 @@ const REDIS: &[(Release, u64, &str, Story)] = &[
         &["the operator asks for a failover of shard $s", "no the failover of shard $s", "$a restarts", "+100 masterauth held"]),
     (Release::Redis7, 8_451, "a replaced master returns with old keys of migrated slots",
         &["is_clustered: true", "$a takes over shard $s from $b, which", "no $b is mended", "moved from shard $s", "$b is mended"]),
-    (Release::Valkey8, 156, "replicas have copied a stranger, which then restarts",
+    (Release::Valkey8, 156, "replicas have copied a stranger, which then takes another address",
         &["has copied the server that runs", "the stranger gets"]),
     (Release::Valkey8, 3_024, "the target of a migration freezes just as a slot arrives",
         &["$a <- CLUSTER SETSLOT * IMPORTING", "no migration-done", "$a: Frozen"]),
@@ -130,6 +130,14 @@ fn rare_orders_of_faults_lose_no_write_of_kvrocks_unreported() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// These seeds have failed in situations that they no longer play, and that no story describes.
+#[test]
+fn seeds_that_have_failed_pass() {
+    for seed in [2_262, 4_068, 5_460] {
+        assert_eq!(run_kvrocks(seed).1, None, "{seed}");
+    }
+}
+
 #[test]
 fn rare_orders_of_faults_do_no_harm_to_redis() {
     let wrong = Vec::from_iter(REDIS.iter().filter_map(|&(release, seed, what, story)| {
@@ -148,7 +156,7 @@ fn a_restart_before_the_first_probe_is_noticed_but_not_counted() {
     let (trace, failure) = run_kvrocks(5_121);
     assert!(plays(
         &trace,
-        &["$a restarts without all its data", "$a, the master of shard 1, was restarted"]
+        &["host4 restarts without all its data", "host4, the master of shard 1, was restarted"]
     ));
     let failure = failure.unwrap();
     assert!(failure.starts_with("no event counts the loss of 10 writes"), "{failure}");

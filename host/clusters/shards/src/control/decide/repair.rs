@@ -162,7 +162,8 @@ impl Patient<'_> {
     /// its writes.
     fn quarantine(self) -> Option<Repair> {
         let doubt = Doubt::of(self.seen.as_ref().err()?).filter(|it| it.calls_for_quarantine())?;
-        let is_second = !self.shard.cluster.mode.is_sharded()
+        // In cluster mode, an unknown server has no topology, and so serves no client.
+        let is_second = (doubt == Doubt::Restored || !self.shard.cluster.mode.is_sharded())
             && self.shard.shard.announced_master().is_some_and(|it| it.id != self.node.id)
             && self.node.role == Role::Slave;
         (is_second && self.inputs.observation.may_quarantine).then_some(Repair::Quarantine(doubt))
