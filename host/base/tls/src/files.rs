@@ -96,8 +96,8 @@ impl PemSet {
     pub fn parse(&self) -> Result<CertificateSet, TlsError> {
         let mut set = CertificateSet::default();
         if let (Some(chain), Some(key)) = (&self.certificate, &self.key) {
-            key.parse(read_key)?;
-            let identity = chain.parse(|chain| Identity::from_pem(chain, &key.text))?;
+            let key = key.parse(|key| Ok(read_key(key)?))?;
+            let identity = chain.parse(|chain| Identity::with_key(chain, key))?;
             set.identity = Some(Arc::new(identity));
         }
         if let Some(ca) = &self.ca {

@@ -18,17 +18,32 @@ use crate::{Fingerprint, TlsError, pem_text, provider, read_certificates};
 const SELF_SIGNED_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 const ENCRYPTED: &[u8] = b"ENCRYPTED";
 
-/// Reads a private key from PEM. The parser's own error is left out, because it may quote the key.
-pub(crate) fn read_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+/// Why a text has no usable private key. The parser's own error is left out, because it may quote the key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum KeyFault {
+    /// The key is encrypted.
+    #[error("it has a passphrase; remove that with `openssl pkey`")]
+    Encrypted,
+    /// The key is missing or damaged.
+    #[error("there is no whole key in PEM")]
+    Missing,
+}
+
+impl From<KeyFault> for TlsError {
+    fn from(fault: KeyFault) -> Self {
+        Self::Unreadable { what: "private key", reason: fault.to_string() }
+    }
+}
+
+/// Reads a private key from PEM.
+///
+/// # Errors
+/// If the key is missing, damaged or encrypted.
+pub fn read_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, KeyFault> {
     // PKCS #8 says so in its label, and the older formats in a header.
     let is_encrypted = pem.windows(ENCRYPTED.len()).any(|it| it == ENCRYPTED);
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::Unreadable {
-        what: "private key",
-        reason: match is_encrypted {
-            true => "it has a passphrase; remove that with `openssl pkey`".to_owned(),
-            false => "there is no whole key in PEM".to_owned(),
-        },
-    })
+    let fault = if is_encrypted { KeyFault::Encrypted } else { KeyFault::Missing };
+    PrivateKeyDer::from_pem_slice(pem).map_err(|_| fault)
 }
 
 /// A certificate with its private key. `Debug` does not show the key.
@@ -60,7 +75,12 @@ impl Identity {
     /// # Errors
     /// When the chain or the key is damaged, or they do not belong together.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
-        let identity = Self { chain: read_certificates(chain)?, key: read_key(key)? };
+        Self::with_key(chain, read_key(key)?)
+    }
+
+    /// Reads the chain of a key from PEM.
+    pub(crate) fn with_key(chain: &[u8], key: PrivateKeyDer<'static>) -> Result<Self, TlsError> {
+        let identity = Self { chain: read_certificates(chain)?, key };
         identity.certified()?;
         Ok(identity)
     }

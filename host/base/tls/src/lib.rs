@@ -38,7 +38,7 @@ pub use credentials::Credentials;
 pub use error::TlsError;
 pub use files::{CertificateSet, OperatorPem, PemSet, TlsFiles};
 pub use fingerprint::Fingerprint;
-pub use identity::Identity;
+pub use identity::{Identity, KeyFault, read_key};
 pub use members::{MEMBER_ALPN, MemberTls};
 pub use names::{ANY_MEMBER, MemberName, group_name, is_between_members};
 pub use pem_text::{read_certificates, write_certificates};

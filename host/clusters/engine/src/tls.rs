@@ -8,11 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_tls::{CertificateInfo, public_verifier, read_certificates};
+use portolan_tls::{CertificateInfo, KeyFault, public_verifier, read_certificates, read_key};
 use portolan_types::{Message, ToMessage, message};
 use rustls::client::Resumption;
 
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use schemars::JsonSchema;
@@ -311,20 +310,19 @@ fn certificates(
 }
 
 fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, InvalidTls> {
-    PrivateKeyDer::from_pem_slice(tidy("key", text)?.as_bytes()).map_err(|_| {
-        match text.contains("ENCRYPTED") {
-            true => invalid(
-                "key",
+    read_key(tidy("key", text)?.as_bytes()).map_err(|fault| {
+        let reason = match fault {
+            KeyFault::Encrypted => {
                 message!(
                     "node-passphrase-remove",
                     "it has a passphrase: remove that with `openssl pkey`"
-                ),
-            ),
-            false => invalid(
-                "key",
-                message!("node-no-whole-private-key-pem", "it has no whole private key in PEM"),
-            ),
-        }
+                )
+            }
+            KeyFault::Missing => {
+                message!("node-no-whole-private-key-pem", "it has no whole private key in PEM")
+            }
+        };
+        invalid("key", reason)
     })
 }
 

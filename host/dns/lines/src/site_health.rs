@@ -2,8 +2,8 @@
 //! targets. Pure.
 //!
 //! An address serves a service if both the site's check and the service's check pass there. The liveness of a site's
-//! member stands in only where neither check has a say, because a member may stop while its site serves on. An address that the voters
-//! cannot probe (because they have no IPv6, for instance) gets the health of the site's other addresses.
+//! member stands in only where neither check has a say, because a member may stop while its site serves on. An address
+//! that the voters cannot probe (because they have no IPv6, for instance) gets the health of the site's other addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -37,9 +37,7 @@ impl fmt::Display for DesiredSet {
                 f.write_str(" (switched off)")?;
             }
         }
-        if !self.attributes.is_empty() {
-            write!(f, " ({})", self.attributes)?;
-        }
+        f.write_str(&self.attributes.after(""))?;
         f.write_str(if self.adopt { " (adopted)" } else { "" })
     }
 }

@@ -2,7 +2,7 @@
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
-    AttributeSchema, AttributeSchemas, Attributes, Desired, DnsProvider as _, ZoneName,
+    AttributeSchema, AttributeSchemas, Attributes, Desired, DnsProvider as _, RecordType, ZoneName,
 };
 use portolan_steering_store::SteeringError;
 use portolan_types::Message;
@@ -27,6 +27,23 @@ pub(super) async fn schemas_of(
     Ok(all)
 }
 
+/// The attributes that are not stored with the same value already.
+pub(super) fn changed(attributes: &Attributes, stored: Option<&Attributes>) -> Attributes {
+    let mut changed = attributes.clone();
+    changed.0.retain(|name, value| stored.and_then(|it| it.0.get(name)) != Some(value));
+    changed
+}
+
+/// The name of the first attribute that no schema admits, and the reason.
+pub(super) fn first_unfit<'a>(
+    schemas: &AttributeSchemas,
+    rtype: &RecordType,
+    attributes: &'a Attributes,
+) -> Option<(&'a String, Message)> {
+    let mut all = attributes.0.iter();
+    all.find_map(|(name, it)| Some((name, AttributeSchema::fit(schemas, rtype, name, it).err()?)))
+}
+
 /// Refuses a record set's attribute if no provider supports it, or if all providers reject its value. Attributes that
 /// are already stored with the same value are not checked.
 pub(super) async fn check_attributes(
@@ -35,14 +52,13 @@ pub(super) async fn check_attributes(
     mut set: Desired,
     stored: Option<&Attributes>,
 ) -> Result<(), SteeringError> {
-    set.attributes.0.retain(|name, value| stored.and_then(|it| it.0.get(name)) != Some(value));
+    set.attributes = changed(&set.attributes, stored);
     if set.attributes.is_empty() {
         return Ok(());
     }
     let schemas = schemas_of(connections, zone).await?;
-    for (name, value) in &set.attributes.0 {
-        let fitting = AttributeSchema::fit(&schemas, &set.key.rtype, name, value);
-        fitting.map_err(|why| SteeringError::invalid(format!("attributes.{name}"), why))?;
+    if let Some((name, why)) = first_unfit(&schemas, &set.key.rtype, &set.attributes) {
+        return Err(SteeringError::invalid(format!("attributes.{name}"), why));
     }
     match refusal(connections, zone, &set).await {
         Some(why)

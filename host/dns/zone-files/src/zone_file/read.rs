@@ -84,13 +84,13 @@ pub(crate) fn read_entries(
     };
     for entry in entries {
         match entry {
-            Entry::Record(record, comment) => {
-                let marks = Marks::after_record(comment);
-                if marks.is_none() {
+            Entry::Record(record, comment) => match Marks::after_record(comment) {
+                Some(marks) => reader.record(&record, marks, ""),
+                None => {
                     reader.remark(record.line, comment);
+                    reader.record(&record, Marks::default(), comment);
                 }
-                reader.record(&record, marks.unwrap_or_default(), comment);
-            }
+            },
             Entry::Comment { line, text, origin } => reader.comment(line, text, &origin),
             Entry::Problem { problem, name, rtype } => {
                 reader.problem(

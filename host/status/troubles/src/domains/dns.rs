@@ -101,12 +101,17 @@ fn watched_zones(steering: &Steering) -> Option<Message> {
     })
 }
 
-/// Warns about health checks that have no host name. Releases up to 0.2.0 stored such checks.
-fn nameless_checks(steering: &Steering) -> Option<Message> {
+/// The first service whose check is of some kind, and the number of such services.
+fn services_with(steering: &Steering, is_such: impl Fn(&Check) -> bool) -> Option<(String, usize)> {
     let snapshot = steering.store.snapshot();
     let services = snapshot.services.values().map(|it| &it.document);
-    let mut nameless = services.filter(|it| it.check.as_ref().is_some_and(names_no_host));
-    let (first, count) = (&nameless.next()?.name, 1 + nameless.count());
+    let mut found = services.filter(|it| it.check.as_ref().is_some_and(&is_such));
+    Some((found.next()?.name.to_string(), 1 + found.count()))
+}
+
+/// Warns about health checks that have no host name. Releases up to 0.2.0 stored such checks.
+fn nameless_checks(steering: &Steering) -> Option<Message> {
+    let (first, count) = services_with(steering, names_no_host)?;
     Some(message!(
         "status-checks-services-such-ask-address",
         "the checks of {count} services, such as {first}, ask for the address and not for the service's name, so a \
@@ -122,10 +127,7 @@ fn redirect_checks(steering: &Steering) -> Option<Message> {
         }
         _ => false,
     };
-    let snapshot = steering.store.snapshot();
-    let services = snapshot.services.values().map(|it| &it.document);
-    let mut found = services.filter(|it| it.check.as_ref().is_some_and(is_redirect));
-    let (first, count) = (&found.next()?.name, 1 + found.count());
+    let (first, count) = services_with(steering, is_redirect)?;
     Some(message!(
         "status-checks-pass-with-redirect",
         "a redirect on port 80 passes the checks of {count} services, such as {first}, so a dead application may keep \

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::Consistency::Stale;
-use portolan_dns::{AttributeSchema, Desired, DomainName, LineCode, RecordKey, ZoneName};
+use portolan_dns::{Desired, DomainName, LineCode, RecordKey, ZoneName};
 use portolan_steering_store::{DesiredSets, Scope, SteeringError};
 use portolan_types::{Message, message};
 
 use super::Records;
 use super::refusals::refused_by_all;
-use crate::catalogue::attributes::schemas_of;
+use crate::catalogue::attributes::{changed, first_unfit, schemas_of};
 
 impl Records {
     /// Returns the sets whose line, type, values or attributes no provider of the zone supports, each with the reason.
@@ -67,13 +67,10 @@ impl Records {
         let stored = stored.into_documents().flat_map(|it| it.records);
         let stored = BTreeMap::from_iter(stored.map(|it| (it.key, it.attributes)));
         let unfit = sets.into_iter().filter_map(|Desired { key, attributes, .. }| {
-            let is_stored =
-                |name, value| stored.get(key).and_then(|it| it.0.get(name)) == Some(value);
-            let mut new =
-                attributes.0.iter().filter(|(name, it)| it.is_set() && !is_stored(*name, *it));
-            let reason = new
-                .find_map(|(name, it)| AttributeSchema::fit(&schemas, &key.rtype, name, it).err());
-            Some((key.clone(), reason?))
+            let mut new = changed(attributes, stored.get(key));
+            // A file of another provider's zone may say that such an attribute is off.
+            new.0.retain(|_, it| it.is_set());
+            Some((key.clone(), first_unfit(&schemas, &key.rtype, &new)?.1))
         });
         Ok(unfit.collect())
     }
