@@ -78,7 +78,7 @@ pub(crate) struct Sender {
     pub(crate) sync_state: Option<String>,
 }
 
-/// The answer to `GET /cluster`. It can be out of date, so only names and addresses are taken from it.
+/// The answer to `GET /cluster`. It can be out of date, so no position is taken from it.
 #[derive(Deserialize)]
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
@@ -90,6 +90,8 @@ pub(crate) struct Member {
     pub(crate) host: Option<String>,
     #[serde(default)]
     pub(crate) api_url: String,
+    #[serde(default)]
+    pub(crate) role: String,
 }
 
 /// The answer to `GET /config`.
@@ -100,6 +102,11 @@ impl Config {
     /// Reads a numeric setting, or returns `default`. Patroni also accepts numbers written as strings.
     pub(crate) fn number(&self, name: &str, default: u64) -> u64 {
         self.0.get(name).and_then(number).unwrap_or(default)
+    }
+
+    /// For how many seconds Patroni may count on a member that has gone silent.
+    pub(crate) fn lease_s(&self) -> u64 {
+        self.number("ttl", 30).saturating_add(self.number("loop_wait", 10))
     }
 
     pub(crate) fn is_on(&self, name: &str) -> bool {

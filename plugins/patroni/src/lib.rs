@@ -4,6 +4,7 @@
 
 mod api;
 mod checks;
+mod commits;
 mod harmless;
 mod old_releases;
 mod store;
@@ -182,7 +183,24 @@ impl SiteResource for Patroni {
     fn observe(&self, host: &dyn Host) -> Result<Vec<Instance>, Failure> {
         let nodes = self.ask_all(host, "")?;
         let written = written(host, &nodes);
-        nodes.iter().map(|node| instance(host, node, written)).collect()
+        let mut all = nodes
+            .iter()
+            .map(|node| instance(host, node, written))
+            .collect::<Result<Vec<_>, _>>()?;
+        if let [(node, primary)] = primaries(&nodes)[..] {
+            let stuck = commits::stuck(host, &nodes, primary);
+            let mut wait = commits::wait(host, (node, primary), &nodes, &stuck)?;
+            for it in all.iter_mut().filter(|it| it.healthy) {
+                let note = match it.role {
+                    Role::Active => wait.take(),
+                    _ => stuck
+                        .contains(&it.name.as_str())
+                        .then(|| "its replication link is stuck".to_owned()),
+                };
+                (it.healthy, it.note) = (note.is_none(), note.unwrap_or_default());
+            }
+        }
+        Ok(all)
     }
 
     fn readiness(&self, host: &dyn Host, scenario: &Scenario) -> Result<Assessment, Failure> {
@@ -219,10 +237,12 @@ impl SiteResource for Patroni {
         if let Some(site) = &scenario.lost_site {
             let reaches_all =
                 others.len() + 1 == nodes.len() && target.replication.len() <= others.len();
-            findings.push(match target.is_primary() && config.is_on("failsafe_mode") && reaches_all {
-true => Finding::new("store quorum (read)", Proof::Proven, "with `failsafe_mode`, the primary needs no store while all members are left"),
-false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
-});
+            let quorum = store::quorum(host, &self.store_sites, &self.store_health, site)?;
+            let is_failsafe = target.is_primary() && config.is_on("failsafe_mode") && reaches_all;
+            findings.push(match is_failsafe && quorum.state != Proof::Proven {
+                true => store::failsafe(&self.accepted),
+                false => quorum,
+            });
         }
         if is_loss
             && is_synchronous
@@ -270,9 +290,11 @@ false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
                     .and_then(|it| checks::members(&it, &nodes)),
             );
         }
+        findings.extend(
+            is_synchronous.then(|| commits::stall(target, &others, is_loss, &config)).flatten(),
+        );
         // Recovery takes until the leader lock expires (`ttl`), plus one loop (`loop_wait`) for the replicas to notice.
-        let lease_ms = (config.number("ttl", 30).saturating_add(config.number("loop_wait", 10)))
-            .saturating_mul(1_000);
+        let lease_ms = config.lease_s().saturating_mul(1_000);
         Ok(Assessment {
             findings,
             // Only a synchronous standby is sure to have every commit. A quorum standby may lack some.
@@ -316,8 +338,11 @@ false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
                 Ok(Outcome { may_lose_data })
             }
             [] if order.may_lose_data && !target.cluster_unlocked => Err(Failure::Permanent(
-"Patroni's leader still holds its lock, so the primary may be alive or restarting; Patroni chooses a successor when the lock expires".to_owned())),
-[] if order.may_lose_data => {
+                "Patroni's leader still holds its lock, so the primary may be alive or restarting; Patroni chooses a \
+                 successor when the lock expires"
+                    .to_owned(),
+            )),
+            [] if order.may_lose_data => {
                 self.order(host, node, "failover", &json!({"candidate": candidate}))?;
                 Ok(Outcome { may_lose_data: !target.sync_standby })
             }

@@ -45,3 +45,19 @@ pub(crate) fn quorum(
     };
     Ok(Finding::of(if is_tried { "store quorum" } else { STATED }, checked))
 }
+
+/// With `failsafe_mode`, the primary stays without a store while all members accept its calls. Only it could try that.
+pub(crate) fn failsafe(accepted: &[String]) -> Finding {
+    let (state, reason) = match accepted.iter().any(|it| it == "failsafe_mode") {
+        true => (
+            Proof::Proven,
+            "with `failsafe_mode`, the primary needs no store while all members are left",
+        ),
+        false => (
+            Proof::Unproven,
+            "the store may lose its quorum, and `failsafe_mode` keeps the primary only if each member accepts its calls; once \
+             their `restapi.allowlist` and credentials allow that, list `failsafe_mode` in the setting `accepted`",
+        ),
+    };
+    Finding::new("store quorum (stated)", state, reason)
+}

@@ -1,5 +1,6 @@
 //! PostgreSQL under Patroni, Valkey and an application at two sites, under writers.
 
+mod commits;
 mod elections;
 mod readiness;
 

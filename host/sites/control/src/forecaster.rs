@@ -62,8 +62,9 @@ impl Forecaster {
                 }),
             }
         }
-        for view in states::all(&self.member).await? {
-            for instance in view.state.instances {
+        let resources = states::all(&self.member).await?;
+        for view in &resources {
+            for instance in view.state.instances.iter().cloned() {
                 let Some(name) = instance.site.clone() else { continue };
                 let index = sites
                     .iter()
@@ -79,6 +80,15 @@ impl Forecaster {
                 sites[index]
                     .resources
                     .push(SiteInstance { resource: view.resource.name.clone(), instance });
+            }
+        }
+        for name in resources.iter().flat_map(|it| it.resource.other_sites()) {
+            if !sites.iter().any(|it| is_same_site(&it.name, name)) {
+                sites.push(SiteView {
+                    name: name.to_owned(),
+                    is_healthy: true,
+                    ..SiteView::default()
+                });
             }
         }
         sites.sort_by_cached_key(|it| it.name.to_ascii_lowercase());

@@ -47,7 +47,7 @@ pub use ports::{
     TrafficForecast, TrafficSite,
 };
 pub use resource::{
-    InstancePlace, LossRule, MoveRequest, ResourceView, SET, SiteResource, in_order,
+    InstancePlace, LossRule, MoveRequest, ResourceView, SET, STALL, SiteResource, in_order,
 };
 pub use resource_state::{
     Alarm, Home, Instance, InstanceRole, LossRecord, MoveOrder, ResourceState, SiteEvent,

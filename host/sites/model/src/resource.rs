@@ -15,6 +15,9 @@ use crate::error::SitesError;
 use crate::names::{check_line, check_name};
 use crate::resource_state::ResourceState;
 
+/// The topic of a plugin's finding which says that writes would wait although the active instance stays.
+pub const STALL: &str = "stall";
+
 /// The placeholder that is shown instead of a secret's value. Sending it in a request keeps the stored secret
 /// unchanged.
 pub const SET: &str = "set";
@@ -144,6 +147,12 @@ impl MoveRequest {
 }
 
 impl SiteResource {
+    /// The sites that the resource depends on besides those of its instances: the values of settings such as `store_sites`.
+    pub fn other_sites(&self) -> impl Iterator<Item = &str> {
+        let lists = self.settings.iter().filter(|it| it.0.ends_with("_sites"));
+        lists.filter_map(|it| it.1.as_array()).flatten().filter_map(Value::as_str)
+    }
+
     /// Fails if the site resource is set to watch-only, so that Portolan may not move it.
     pub fn check_managed(&self) -> Result<(), SitesError> {
         match self.mode.unwrap_or_default() {

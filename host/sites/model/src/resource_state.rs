@@ -103,7 +103,7 @@ pub struct ResourceState {
     /// The instance that was last seen as the only active one. DNS records point to it, even while none is active.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active: Option<String>,
-    /// Since when no instance is active. Milliseconds since 1970.
+    /// Since when no instance is active, or the active one takes no writes. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inactive_since_ms: Option<u64>,
     /// Why the plugin cannot observe the site resource. The other fields then show an earlier observation.
@@ -232,7 +232,9 @@ impl ResourceState {
     pub fn standbys(&self) -> Vec<&Instance> {
         let mut all =
             Vec::from_iter(self.instances.iter().filter(|it| it.role == InstanceRole::Standby));
-        all.sort_by_key(|it| (!it.is_healthy, it.lag.unwrap_or(u64::MAX)));
+        // Without an active instance, only those that lack something for certain have a lag.
+        let unknown = if self.claimants().next().is_some() { u64::MAX } else { 0 };
+        all.sort_by_key(|it| (!it.is_healthy, it.lag.unwrap_or(unknown)));
         all
     }
 
@@ -251,13 +253,17 @@ impl ResourceState {
             Ok(instances) => after.instances = instances,
             Err(error) => return Self { error: Some(error), ..after },
         }
-        let is_inactive = after.claimants().next().is_none();
+        if after.claimants().next().is_none() {
+            // The lost instance may have written more after it was last seen, so no standby is known to have everything.
+            after.instances.iter_mut().for_each(|it| it.lag = it.lag.filter(|it| *it > 0));
+        }
+        let is_inactive = !after.claimants().any(|it| it.is_healthy);
         // A standby instance is promoted automatically after the resource has been inactive for a while. If the clock
         // was set back, restart that wait.
         after.inactive_since_ms =
             is_inactive.then(|| self.inactive_since_ms.unwrap_or(now_ms).min(now_ms));
         if let Some(active) = after.sole_active().map(|it| it.name.clone()) {
-            if self.inactive_since_ms.is_some() || self.active.as_ref() != Some(&active) {
+            if self.claimants().next().is_none() || self.active.as_ref() != Some(&active) {
                 after.failure = None;
             }
             if after.active.replace(active.clone()).is_some_and(|it| it != active) {
@@ -328,6 +334,15 @@ impl ResourceState {
         let was_asked_for = self.is_moving(since_ms) && self.moved_ms <= Some(since_ms);
         if age_ms(since_ms, now_ms) < if was_asked_for { MOVE_TAKES_MS } else { DOWN_AFTER_MS } {
             return None;
+        }
+        if let Some(active) = self.claimants().next() {
+            let text = message!(
+                "site-resource-not-serving",
+                "the active instance {instance} of the resource {name} does not serve: {note}",
+                instance = active.label(),
+                note = Message::verbatim(&active.note)
+            );
+            return Some(Alarm { text, since_ms: Some(since_ms) });
         }
         let next = match (&self.failure, rule) {
             (Some(failure), _) => message!(

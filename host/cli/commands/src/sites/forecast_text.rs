@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use portolan_site_model::{
-    Dependency, Forecast, Grounds, LineMove, MasterMove, Proof, QuorumForecast, Risk, SiteChange,
+    Dependency, Forecast, Grounds, LineMove, MasterMove, Proof, QuorumForecast, Risk, STALL,
+    SiteChange,
 };
 use portolan_types::{Joined as _, Message};
 
@@ -62,6 +63,7 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
         [
             risks(&format!("Would not recover without {site}:"), failed(it), layout),
             dependencies(&format!("Not proven without {site}:"), it, it.unproven(), layout),
+            dependencies(&format!("Writes would wait without {site}:"), it, stalls(it), layout),
             dependencies(&format!("Only stated for {site}:"), it, stated, layout),
         ]
     });
@@ -107,10 +109,19 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
             SiteChange::Loss => {
                 dependencies("Depends on:", forecast, forecast.dependencies.iter(), layout)
             }
-            _ => dependencies("Not proven, and relied on:", forecast, forecast.unproven(), layout),
+            _ => paragraphs([
+                dependencies("Writes may wait:", forecast, stalls(forecast), layout),
+                dependencies("Not proven, and relied on:", forecast, forecast.unproven(), layout),
+            ]),
         },
         risks(heading, failed(forecast), layout),
     ])
+}
+
+/// The findings which say that a resource takes no writes for a while, although its active instance stays.
+fn stalls(forecast: &Forecast) -> impl Iterator<Item = &Dependency> {
+    let is_stall = |it: &&Dependency| it.subject.rsplit_once(": ").is_some_and(|it| it.1 == STALL);
+    forecast.dependencies.iter().filter(is_stall)
 }
 
 /// The risks that are known to break a site's recovery, without those that merely could not be checked. Relies on the

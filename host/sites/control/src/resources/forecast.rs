@@ -8,7 +8,7 @@ use portolan_sandbox::resource::{self as wit, Assessment};
 use portolan_site_model::{
     AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Grounds, Instance,
     LossRule, MasterMove, Need, Proof, QuorumForecast, ResourceMove, ResourceState, ResourceView,
-    Scenario, SiteChange, SitesError, Trial, is_same_site,
+    STALL, Scenario, SiteChange, SitesError, Trial, is_same_site,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::{Instant, timeout_at};
@@ -43,6 +43,8 @@ struct Outlook {
     moved: Option<ResourceMove>,
     /// The site at which the resource (such as a database) is predicted to be active after a site's loss or move.
     site: Option<String>,
+    /// The active instance, if it stays and takes no writes for this many milliseconds.
+    stall: Option<(Instance, u64)>,
 }
 
 /// Adds the site resources (such as external databases) to `data`, the predicted effects of a site's loss or move on
@@ -74,7 +76,7 @@ pub(crate) async fn add(
     });
     let outlooks: Vec<_> = stream::iter(Vec::from_iter(each)).buffered(AT_ONCE).collect().await;
     let mut moves = Vec::new();
-    for (name, Outlook { evidence, moved, site }) in outlooks {
+    for (name, Outlook { evidence, moved, site, stall }) in outlooks {
         data.evidence.decided.extend(evidence.decided);
         data.evidence.needs.extend(evidence.needs);
         data.evidence.unknowable.extend(evidence.unknowable);
@@ -90,6 +92,16 @@ pub(crate) async fn add(
             lag: if it.may_lose_data { it.to.lag.unwrap_or(0).max(1) } else { 0 },
             lag_unit: "bytes".to_owned(),
             detection_ms: it.detection_ms,
+        }));
+        // A stall counts against the recovery objectives of services, as a failover to the same instance.
+        data.masters.extend(stall.map(|(active, detection_ms)| MasterMove {
+            cluster: name.clone(),
+            from: node_address(&active),
+            to: node_address(&active),
+            to_site: active.site,
+            lag_unit: "bytes".to_owned(),
+            detection_ms,
+            ..MasterMove::default()
         }));
         moves.extend(moved);
     }
@@ -248,6 +260,9 @@ impl Outlook {
             );
         }
         if stays {
+            let stalls = assessment.findings.iter().any(|it| grounds_of(&it.topic).0 == STALL);
+            self.stall =
+                assessment.recovery_ms.filter(|_| stalls).map(|it| (active.clone(), it.into()));
             return Ok(());
         }
         if !is_loss || assessment.recovery_ms.is_none() {

@@ -80,7 +80,12 @@ impl Move<'_> {
             // Store the start time of the switchover, and use that write's revision as the fencing token for the
             // plugin. Only the current leader can write, and each token is higher than all earlier ones.
             let fence = states::change(store, name, &[], |it| {
-                it.moved_ms = Some(now_ms());
+                let at_ms = now_ms();
+                it.moved_ms = Some(at_ms);
+                if now.claimants().next().is_none() {
+                    // The outage has begun before the move, and so is not planned.
+                    it.inactive_since_ms.get_or_insert(at_ms - 1);
+                }
                 it.home = home.clone().or(it.home.take());
             })
             .await?;
@@ -97,7 +102,12 @@ impl Move<'_> {
                 target: target.name.clone(),
                 may_lose_data: self.terms != Terms::Lossless,
             };
-            progress.may_have_lost |= handle.send(order).await?;
+            let sent = handle.send(order).await;
+            if sent.as_ref().is_err_and(|it| !it.is_transient()) {
+                // Nothing has moved, so what the resource's own manager does next is not Portolan's doing.
+                states::change(store, name, &[], |it| it.moved_ms = now.moved_ms).await?;
+            }
+            progress.may_have_lost |= sent?;
         }
         let deadline = Instant::now() + RESULT_WITHIN;
         loop {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::Member;
-use portolan_site_model::{ResourceState, ResourceView};
+use portolan_site_model::{InstanceRole, ResourceState, ResourceView};
 use portolan_sites::resources::states;
 use portolan_timeline::{Fault, Ledger};
 use portolan_types::TroubleKind::{MemberSilent, ResourceDown};
@@ -43,7 +43,7 @@ impl Resources {
         let (now_ms, mut stalls, before) =
             (ledger.now_ms(), Vec::new(), std::mem::take(&mut self.seen));
         let stall = |name: &str, ended| Stall { cluster: name.to_owned(), index: 0, ended };
-        for ResourceView { resource, state } in all {
+        for ResourceView { resource, mut state } in all {
             let name = resource.name;
             if state.inactive_since_ms.is_none() {
                 stalls.extend(
@@ -55,6 +55,13 @@ impl Resources {
             {
                 self.begin(ledger, of_resource(ResourceDown, &(name.clone(), alarm)), &state);
                 stalls.push(stall(&name, None));
+            }
+            if let Some(before) = before
+                .get(&name)
+                .filter(|it| it.active.is_some() && state.inactive_since_ms.is_some())
+            {
+                // A successor counts from when it serves.
+                (state.active, state.switched_ms) = (before.active.clone(), before.switched_ms);
             }
             self.seen.insert(name, state);
         }
@@ -81,7 +88,11 @@ impl Resources {
     /// where a Raft member has also stopped responding, the two probably failed together. The outage is then backdated
     /// to when the previous leader was lost.
     fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
-        let site = state.last_active().and_then(|it| it.site.as_deref());
+        // An active instance that does not serve usually waits for a standby, whose site then has the failure.
+        let awaited = state.sole_active().filter(|it| !it.is_healthy).and_then(|_| {
+            state.instances.iter().find(|it| it.role != InstanceRole::Active && !it.is_healthy)
+        });
+        let site = awaited.or(state.last_active()).and_then(|it| it.site.as_deref());
         let (place, (blind_ms, started_ms)) =
             (site.unwrap_or(&trouble.subject).to_ascii_lowercase(), self.blind);
         let is_here =
