@@ -2,14 +2,17 @@
 //!
 //! A seed chooses a [`world`] of real servers in namespaces, up to two acts of [`sabotage`], and the fate of the east. A run
 //! fails if the east is called safe and its [`clients`] then find otherwise, or if it is not called safe without sabotage.
-//! The gate has a few runs, and `make faults PART=sites` has 200.
+//! The gate has a few runs, and `make faults PART=sites` has 200. [`web_sites`] does the same for web servers
+//! and name servers alone.
 
 mod clients;
 mod sabotage;
 mod sabotage_of_postgres;
+mod web_sites;
 mod world;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, thread};
@@ -40,14 +43,19 @@ enum End {
     BrokenBefore,
 }
 
-#[test]
-fn a_site_that_is_called_safe_can_be_lost() {
-    needs_kvrocks!();
+/// The seeds that the environment asks for, or else the first `count`.
+fn seeds(count: u64) -> Range<u64> {
     let number =
         |name| env::var(name).ok().filter(|it| !it.is_empty()).map(|it| it.parse::<u64>().unwrap());
     let first = number("PORTOLAN_FAULTS_SEED").unwrap_or(1);
-    let (next, end) =
-        (AtomicU64::new(first), first + number("PORTOLAN_FAULTS_RUNS").unwrap_or(SHORT_RUNS));
+    first..first + number("PORTOLAN_FAULTS_RUNS").unwrap_or(count)
+}
+
+#[test]
+fn a_site_that_is_called_safe_can_be_lost() {
+    needs_kvrocks!();
+    let Range { start, end } = seeds(SHORT_RUNS);
+    let next = AtomicU64::new(start);
     let work = || {
         let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
             .take_while(|it| *it < end);

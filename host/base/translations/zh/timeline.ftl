@@ -8,6 +8,7 @@ incident-moving = 域名服务器仍返回旧应答的服务：{ $moving } 个
 incident-no-loss-counted = 未统计到丢失的写入；主节点宕机前最后一刻的写入无法统计。
 incident-nothing-done = 未做任何切换。
 incident-over = 历时 { $time }，已结束。
+incident-provider-refuses = 服务商不接受新的记录（{ $reason }）
 incident-recovering = 已全部恢复响应，仍需观察一段时间。
 incident-services = 受影响的服务：{ $services } 个。
 incident-services-answered = 受影响的服务：{ $services } 个。域名服务器在 { $answered }后返回新应答；旧应答在 { $expired }后过期。

@@ -22,4 +22,4 @@ pub use detect::{
     Reflector, SourceAnswer, UPLINK_UP_AFTER, Uplink, UplinkTally, Warning, settle,
     validate_methods,
 };
-pub use visit::{Certificate, Difference, Page, Scheme, Visit};
+pub use visit::{Certificate, Difference, Journey, Page, Scheme, Visit};

@@ -1,15 +1,19 @@
-//! What a visitor gets from a web server: its `certificate` and its front `page`. `compare` compares a spare server
-//! with the active one.
+//! What a visitor gets from a web server: a `certificate` and a `page` for each request of the `journey` that begins at
+//! its front page. `compare` compares a spare server with the active one.
 
 mod certificate;
 mod compare;
+mod journey;
 mod page;
+mod samples;
 
 use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 
 pub use self::certificate::Certificate;
 pub use self::compare::Difference;
+pub(crate) use self::journey::End;
+pub use self::journey::Journey;
 pub use self::page::Page;
 
 /// How many characters of a server's text are kept.
@@ -33,7 +37,7 @@ impl Scheme {
     }
 }
 
-/// The result of requesting a web server's front page once.
+/// The result of one request to a web server.
 #[derive(Debug, Clone)]
 pub struct Visit {
     /// The server's certificate; `None` if there was no TLS handshake.

@@ -429,6 +429,11 @@ impl SteeringSnapshot {
         (!self.client_ttls.is_empty()).then(learnt).flatten().unwrap_or(service.ttl.seconds())
     }
 
+    /// Whether clients reach a service through its provider's proxy. Only then does a change reach them without a TTL.
+    pub fn is_proxied(&self, service: &Service) -> bool {
+        service.ttl.seconds() > 0 && self.client_ttl(service) == 0
+    }
+
     /// For how many seconds a service tolerates a server that does not answer its checks before it fails over.
     pub fn patience_s(&self, service: &Service) -> u32 {
         Silence::patience_s(self.client_ttl(service))

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use futures_util::future::join_all;
 use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_dns::{DomainName, Family, ZoneName};
@@ -16,6 +17,8 @@ use crate::settings::DNS_PORT;
 
 /// The most name servers of a zone that are queried. The root zone has that many.
 const MOST_SERVERS: usize = 13;
+/// The most addresses of one name server that are tried.
+const MOST_ADDRESSES: usize = 4;
 /// How many of the parent zone's name servers are tried.
 const PARENTS_TRIED: usize = 2;
 
@@ -23,6 +26,8 @@ const PARENTS_TRIED: usize = 2;
 pub(crate) struct Resolvers<'a> {
     addresses: Vec<SocketAddr>,
     admit: &'a Admit<'a>,
+    /// Whether they are also asked for names that the public DNS never delegates.
+    know_reserved_names: bool,
 }
 
 /// Turns the addresses of a name server into those to dial, or says why it may not be dialled.
@@ -34,7 +39,7 @@ impl<'a> Resolvers<'a> {
     pub(crate) async fn new(configured: Option<&[SocketAddr]>, admit: &'a Admit<'a>) -> Self {
         if let Some(configured) = configured {
             let addresses = configured.to_vec();
-            return Self { addresses, admit };
+            return Self { addresses, admit, know_reserved_names: false };
         }
         let file = tokio::fs::read("/etc/resolv.conf").await;
         let file = file.unwrap_or_default();
@@ -44,7 +49,46 @@ impl<'a> Resolvers<'a> {
             Some(SocketAddr::new(address.parse().ok()?, DNS_PORT))
         });
         let addresses = listed.collect();
-        Self { addresses, admit }
+        Self { addresses, admit, know_reserved_names: false }
+    }
+
+    pub(crate) fn for_reserved_names(self, know_reserved_names: bool) -> Self {
+        Self { know_reserved_names, ..self }
+    }
+
+    /// The name servers that a resolver with an empty cache would ask for a zone, with each of their addresses. The zone's
+    /// own NS and address records may say otherwise, so they count only if the parent cannot be asked.
+    pub(crate) async fn delegates_of(
+        &self,
+        zone: &ZoneName,
+    ) -> Result<Vec<(String, IpAddr)>, Message> {
+        let zone = zone.as_str();
+        let response = match self.referral(&self.parent_of(zone).await?.1, zone).await {
+            Ok(referral) => referral,
+            Err(_) => self.resolve(zone, RecordType::NS).await?,
+        };
+        let each = servers_in(&response, zone).into_iter().map(|host| async {
+            let glue = response.additionals.iter().filter(|it| text(&it.name) == host);
+            let mut addresses = Vec::from_iter(glue.filter_map(address));
+            if addresses.is_empty() {
+                for family in Family::ALL {
+                    let answers =
+                        self.resolve(&host, record_type(family)).await.map(|it| it.answers);
+                    addresses.extend(answers.iter().flatten().filter_map(address));
+                }
+            }
+            addresses.truncate(MOST_ADDRESSES);
+            Vec::from_iter(addresses.into_iter().map(move |it| (host.clone(), it)))
+        });
+        let all = join_all(Vec::from_iter(each)).await.concat();
+        match all.is_empty() {
+            true => Err(message!(
+                "verify-resolver-not-know",
+                "the resolver does not know `{name}`",
+                name = zone
+            )),
+            false => Ok(all),
+        }
     }
 
     /// Looks up the host names of a zone's name servers.
@@ -72,7 +116,7 @@ impl<'a> Resolvers<'a> {
             ResponseCode::NoError | ResponseCode::NXDomain if !is_a_zone => Vec::new(),
             // The resolver got no answer from the zone's name servers, or they have no NS records. So ask the parent
             // zone for the delegation.
-            _ => self.referral(&its_servers, zone).await.map_err(unknown)?,
+            _ => servers_in(&self.referral(&its_servers, zone).await.map_err(unknown)?, zone),
         };
         match servers.is_empty() {
             false => Ok(servers),
@@ -136,16 +180,15 @@ impl<'a> Resolvers<'a> {
     }
 
     /// Asks the parent zone's name servers directly for the NS records of a zone.
-    async fn referral(&self, parents: &[String], zone: &str) -> Result<Vec<String>, Message> {
+    async fn referral(&self, parents: &[String], zone: &str) -> Result<DnsMessage, Message> {
         let query = query::message(zone, RecordType::NS)?;
         for parent in parents.iter().take(PARENTS_TRIED) {
             let addresses = self.addresses_of(parent).await.unwrap_or_default();
             for address in addresses {
                 let asked = exchange(address, &query, PATIENCE);
                 let Ok(response) = asked.await else { continue };
-                let servers = servers_in(&response, zone);
-                if !servers.is_empty() || response.metadata.authoritative {
-                    return Ok(servers);
+                if !servers_in(&response, zone).is_empty() || response.metadata.authoritative {
+                    return Ok(response);
                 }
             }
         }
@@ -156,7 +199,7 @@ impl<'a> Resolvers<'a> {
     }
 
     async fn resolve(&self, name: &str, rtype: RecordType) -> Result<DnsMessage, Message> {
-        if is_reserved(name) {
+        if is_reserved(name) && !self.know_reserved_names {
             return Err(message!("verify-is-reserved-name", "{name} is a reserved name"));
         }
         self.ask(name, rtype, Ok).await

@@ -46,6 +46,6 @@ pub use query::{AddressQuery, Reply, ask};
 pub use report::{Answer, LineReport, NameReport, Verdict};
 pub use reserved::is_reserved;
 pub use schedule::{Batch, Schedule};
-pub use servers::{Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup};
+pub use servers::{Delegate, Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup};
 pub use settings::VerifySettings;
 pub use verifier::Verifier;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use portolan_consensus::Member;
-use portolan_dns::{DomainName, Family};
+use portolan_dns::{DomainName, Family, ZoneName};
 use portolan_outbound::{OutOfReach, PrivateNetworks, Reach};
 use portolan_types::{Message, message};
 use serde_json::Value;
@@ -19,7 +19,9 @@ use crate::members::{Members, OwnServer};
 use crate::options::VerifyOptions;
 use crate::query::{self, AddressQuery, Reply};
 use crate::reserved::is_reserved;
-use crate::servers::{Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup};
+use crate::servers::{
+    Delegate, Endpoint, NameServers, NoReply, Problem, Server, Servers, ZoneSetup,
+};
 use crate::settings::DNS_PORT;
 use crate::zone::{broken_chain, lost_server};
 
@@ -153,6 +155,28 @@ impl NameServers for Network {
                 "it has a private address; set the site's `host.allow_private` to permit it"
             ))),
         }
+    }
+
+    async fn delegation(&self, zone: &ZoneName) -> Result<Vec<Delegate>, NoReply> {
+        let finder = &self.finder;
+        if finder.resolvers.is_none() && is_reserved(zone.as_str()) {
+            return Ok(Vec::new());
+        }
+        let admit = |addresses| finder.admit(addresses, DNS_PORT, true);
+        let resolvers = Resolvers::new(finder.resolvers.as_deref(), &admit).await;
+        let resolvers = resolvers.for_reserved_names(finder.resolvers.is_some());
+        let name = DomainName::parse(zone.as_str()).map_err(|it| NoReply(Message::verbatim(it)))?;
+        let question = &AddressQuery { name, family: Family::Ipv4, subnet: None };
+        let servers = resolvers.delegates_of(zone).await.map_err(NoReply)?;
+        let tried = servers.into_iter().map(|(host, address)| async move {
+            let reply = async { query::ask(admit(vec![address])?[0], question).await };
+            let silence = match reply.await {
+                Ok(Reply::Other(reason)) | Err(reason) => Some(reason),
+                Ok(_) => None,
+            };
+            Delegate { host, address, silence }
+        });
+        Ok(join_all(Vec::from_iter(tried)).await)
     }
 
     async fn find(&self, setup: &ZoneSetup<'_>) -> Servers {

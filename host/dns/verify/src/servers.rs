@@ -1,7 +1,7 @@
 //! The interface to the name servers of a zone, over the network or in a simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use async_trait::async_trait;
 use portolan_dns::{DomainName, Family, LineCode, ZoneName};
@@ -29,6 +29,21 @@ pub trait NameServers: Send + Sync {
         family: Family,
         allow_private: bool,
     ) -> Result<HostAnswer, NoReply>;
+
+    /// Finds the name servers that a zone's parent refers resolvers to, and tries each. Empty for a private zone.
+    async fn delegation(&self, _zone: &ZoneName) -> Result<Vec<Delegate>, NoReply> {
+        Ok(Vec::new())
+    }
+}
+
+/// One address of a name server that a zone is delegated to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Delegate {
+    /// The name in the parent's NS record.
+    pub host: String,
+    pub address: IpAddr,
+    /// Why it does not answer for the zone. `None` if it does.
+    pub silence: Option<Message>,
 }
 
 /// Why a server cannot be asked: a sentence for the operator.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
-use portolan_dns::{DomainName, Family, LineCode};
+use portolan_dns::{DomainName, Family, LineCode, ZoneName};
 use portolan_networks::LineTable;
 use portolan_outbound::PrivateNetworks;
 use portolan_types::Message;
@@ -22,7 +22,7 @@ use crate::network::Network;
 use crate::options::VerifyOptions;
 use crate::query::AddressQuery;
 use crate::report::NameReport;
-use crate::servers::{NameServers, Server, Servers, ZoneSetup};
+use crate::servers::{Delegate, NameServers, Server, Servers, ZoneSetup};
 
 /// How many name servers are queried, or zones looked up, at the same time. Each takes a socket or a few.
 const AT_ONCE: usize = 32;
@@ -98,6 +98,12 @@ impl Verifier {
         let _socket = self.sockets.acquire().await;
         let answer = self.servers.resolve(host, family, allow_private).await;
         answer.map_err(|it| it.0)
+    }
+
+    /// The name servers that a zone is delegated to. The error says why they are not known.
+    pub async fn delegation(&self, zone: &ZoneName) -> Result<Vec<Delegate>, Message> {
+        let _socket = self.sockets.acquire().await;
+        self.servers.delegation(zone).await.map_err(|it| it.0)
     }
 
     /// How long these name servers may give answers that differ from the desired records before that is reported. It

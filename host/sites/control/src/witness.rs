@@ -158,6 +158,7 @@ impl Witness {
             let findings = Vec::from_iter(
                 asked.map(|(id, all, silent)| (*id, all.next().unwrap_or(&*silent))),
             );
+            unknowable.extend(findings.iter().flat_map(|it| &it.1.untested).cloned());
             match need.judge(findings.into_iter(), now_ms) {
                 Ok(dependency) => dependencies.push(dependency),
                 Err(what) => unknowable.push(what),

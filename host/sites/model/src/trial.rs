@@ -108,7 +108,18 @@ pub struct ServerPair {
     pub port: Option<u16>,
     /// Whether the health check uses TLS. `None` unless it is an HTTP check.
     pub is_secure: Option<bool>,
+    /// The names of the services.
     pub hosts: BTreeSet<String>,
+    /// The names whose CNAME or ALIAS records lead to one of `hosts`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub aliases: BTreeSet<String>,
+}
+
+impl ServerPair {
+    /// All names that would move from the active server to the standby.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.hosts.union(&self.aliases)
+    }
 }
 
 impl Trial {
@@ -164,6 +175,9 @@ pub struct Finding {
     /// Whether the member gives no result because it has no way to run the test.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abstains: bool,
+    /// What the test had to leave out. Each text continues the words "Portolan cannot know".
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<Message>,
 }
 
 impl Finding {
@@ -174,7 +188,14 @@ impl Finding {
 
     /// The result of a test that has just ended.
     pub fn new(state: Proof, reason: Message) -> Self {
-        Self { state, reason, age_ms: Some(0), rests_on: None, abstains: false }
+        Self {
+            state,
+            reason,
+            age_ms: Some(0),
+            rests_on: None,
+            abstains: false,
+            untested: Vec::new(),
+        }
     }
 
     /// The result of a test that could not be run.

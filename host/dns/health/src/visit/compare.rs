@@ -20,6 +20,8 @@ pub struct Difference {
     /// The ID with which an operator accepts the difference, such as `title-3fa9c1`. It changes when the compared
     /// values change.
     pub id: String,
+    /// The ID that release 0.4.0 has shown, if that is another. An operator may have accepted it.
+    pub former_id: Option<String>,
     /// Describes how the standby web server differs from the active one, with both servers' values. The text has no
     /// subject, because the standby server's name is put in front of it.
     pub text: Message,
@@ -33,12 +35,13 @@ impl Difference {
         values.sort_unstable();
         Self {
             id: format!("{kind}-{:.6x}", Sha256::digest(values.join("\n"))),
+            former_id: None,
             text,
             is_worse: false,
         }
     }
 
-    fn worse(kind: &str, host: &str, text: Message) -> Self {
+    pub(super) fn worse(kind: &str, host: &str, text: Message) -> Self {
         Self { is_worse: true, ..Self::other(kind, [host, ""], text) }
     }
 }
@@ -80,7 +83,11 @@ impl Visit {
     }
 }
 
-fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<Difference> {
+pub(super) fn of_certificates(
+    ours: &Certificate,
+    active: &Certificate,
+    host: &str,
+) -> Vec<Difference> {
     let (authority, theirs) = (&ours.authority, &active.authority);
     let (days, their_days) = (ours.left_s.abs() / DAY_S, active.left_s / DAY_S);
     let other_authority = message!(
@@ -143,6 +150,20 @@ fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<
     found
 }
 
+/// Whether two answers redirect a visitor in the same way.
+pub(super) fn leads_alike(ours: &Visit, active: &Visit) -> bool {
+    matches!((&ours.page, &active.page), (Ok(ours), Ok(active))
+        if ours.status == active.status && (300..400).contains(&ours.status) && has_same_location(ours, active))
+}
+
+fn has_same_location(ours: &Page, active: &Page) -> bool {
+    let (value, theirs) = (ours.locations(), active.locations());
+    match value.is_constant() && theirs.is_constant() {
+        true => ours.location == active.location,
+        false => value.unshared(&theirs, |it| [it.to_owned()].into()).is_empty(),
+    }
+}
+
 fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Difference> {
     let (status, theirs) = (ours.status, active.status);
     if status != theirs {
@@ -151,7 +172,7 @@ fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Dif
             "answers with the status {status}, and the active server with {theirs}"
         );
         let is_worse = status >= 500 || status >= 400 && theirs < 400;
-        let values = [ours, active].map(|it| format!("{} {}", it.status, it.location));
+        let values = [ours, active].map(|it| format!("{} {}", it.status, it.locations().text()));
         let mut found = vec![Difference {
             is_worse,
             ..Difference::other("status", [&values[0], &values[1]], text)
@@ -162,9 +183,14 @@ fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Dif
     if let Some(difference) = placeholder(ours, active, host) {
         return vec![difference];
     }
+    if let (Some(reason), None) = (&ours.break_off, &active.break_off) {
+        let text =
+            message!("visit-page-breaks-off", "does not send its page to the end ({reason})");
+        return vec![Difference::worse("body", host, text)];
+    }
     let mut found = Vec::new();
-    let (value, theirs) = (&ours.location, &active.location);
-    if value != theirs {
+    if !has_same_location(ours, active) {
+        let (value, theirs) = (&ours.locations().text(), &active.locations().text());
         found.push(Difference::other(
             "redirect",
             [value, theirs],
@@ -186,21 +212,24 @@ fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Dif
             message!("visit-other-type", "sends `{value}`, and the active server `{theirs}`"),
         ));
     }
-    let (value, theirs) = (&ours.title, &active.title);
-    let own_words = words(&sites.join(" "));
-    if !(&words(value) ^ &words(theirs)).is_subset(&own_words) {
-        found.push(Difference::other(
-            "title",
-            [value, theirs],
-            message!(
-                "visit-other-title",
-                "has the title `{value}`, and the active server `{theirs}`"
-            ),
-        ));
+    if !ours.titles().unshared(&active.titles(), words).is_subset(&words(&sites.join(" "))) {
+        let (value, theirs) = (&ours.titles().text(), &active.titles().text());
+        let text = message!(
+            "visit-other-title",
+            "has the title `{value}`, and the active server `{theirs}`"
+        );
+        let former_id = Some(Difference::other("title", [value, theirs], text.clone()).id);
+        // A number in a title, such as a date, must not end the operator's consent.
+        let [value, theirs] =
+            [value, theirs].map(|it| it.replace(|it: char| it.is_ascii_digit(), ""));
+        found.push(Difference { former_id, ..Difference::other("title", [&value, &theirs], text) });
     }
-    let (value, theirs) = (ours.bytes, active.bytes);
-    let (small, large) = (value.min(theirs), value.max(theirs));
-    if large > small * OTHER_SIZE.0 && (small == 0 || large - small > OTHER_SIZE.1) {
+    let is_far = |one: usize, other: usize| {
+        let (small, large) = (one.min(other), one.max(other));
+        large > small * OTHER_SIZE.0 && (small == 0 || large - small > OTHER_SIZE.1)
+    };
+    if ours.all().all(|one| active.all().all(|other| is_far(one.bytes, other.bytes))) {
+        let (value, theirs) = (ours.bytes, active.bytes);
         found.push(Difference::other(
             "size",
             [host, ""],

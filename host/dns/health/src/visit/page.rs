@@ -1,8 +1,9 @@
 //! A summary of the page that a web server returns, for comparing servers.
 
-use url::Url;
+use portolan_types::Message;
 
 use super::excerpt;
+use super::samples::Samples;
 
 /// Phrases from the default pages that web servers show until they are configured, in lower case.
 const PLACEHOLDERS: [&str; 14] = [
@@ -29,20 +30,33 @@ pub struct Page {
     /// The page's title as one short line; empty if it has none.
     pub title: String,
     pub(super) media_type: String,
-    /// The redirect target, without the parts that differ from one request to the next.
+    /// The redirect target, without its query.
     pub(super) location: String,
     /// Whether the page is the default page of an unconfigured web server.
     pub(super) is_placeholder: bool,
     pub(super) bytes: usize,
+    /// Why the body has not arrived whole.
+    pub(super) break_off: Option<Message>,
+    /// What the same server has answered on later visits.
+    pub(super) repeats: Vec<Page>,
 }
 
 impl Page {
-    /// The path that the page redirects to, if the redirect stays at the origin of the URL `from`.
-    pub fn next_path(&self, from: &str) -> Option<String> {
-        let from = Url::parse(from).ok().filter(|_| (300..400).contains(&self.status))?;
-        let next = from.join(&self.location).ok()?;
-        (next.origin() == from.origin() && next.path() != from.path())
-            .then(|| next.path().to_owned())
+    pub(crate) fn broken_off(self, break_off: Option<Message>) -> Self {
+        Self { break_off, ..self }
+    }
+
+    /// This page as each visit has shown it.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(&self.repeats)
+    }
+
+    pub(super) fn titles(&self) -> Samples<'_> {
+        Samples(self.all().map(|it| it.title.as_str()).collect())
+    }
+
+    pub(super) fn locations(&self) -> Samples<'_> {
+        Samples(self.all().map(|it| it.location.as_str()).collect())
     }
 
     /// Summarises an HTTP response from its status, its `Content-Type` and `Location` headers, and the start of its
@@ -60,6 +74,8 @@ impl Page {
             location: bare(location),
             is_placeholder: PLACEHOLDERS.iter().any(|it| lower.contains(it)),
             bytes: body.len(),
+            break_off: None,
+            repeats: Vec::new(),
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Predicts what happens in DNS when a site is lost, evacuated or returned. `lines` finds the ISP lines that the Raft
 //! group would move to other sites. `survivors` finds those that members would move without a quorum. `providers`
 //! checks that the DNS providers would make the changes, and `outcome` collects the results. `records` finds fixed
-//! records, which do not move. `objectives` checks the recovery objectives of services.
+//! records, which do not move. `delegations` checks that resolvers would still find a name server. `objectives` checks
+//! the recovery objectives of services.
 
 mod aliases;
+mod delegations;
 mod fixed_names;
 pub(crate) mod lines;
 mod objectives;
@@ -22,16 +24,20 @@ use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode};
 use portolan_lines::Service;
 use portolan_site_model::{
-    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast,
-    Risk, RiskKind, Scenario, SiteChange, TrafficForecast,
+    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof,
+    QuorumForecast, Risk, RiskKind, Scenario, SiteChange, TrafficForecast,
 };
 use portolan_steering::{PlacedNode, Steering, SteeringError};
+use portolan_steering_store::SteeringSnapshot;
 use portolan_types::{Message, ToMessage as _, message, now_ms};
 
+pub(crate) use self::aliases::StoredNames;
+use self::delegations::Delegations;
 use self::fixed_names::FixedNamesCache;
 use self::lines::Assumptions;
 use self::outcome::{MoveKind, Obstacle, Outcome};
 pub(crate) use self::providers::Providers;
+pub(crate) use self::records::is_own;
 use self::settled_zones::SettledZones;
 use crate::traffic::sites::PlaceValues;
 use crate::traffic::{nodes, spares};
@@ -51,6 +57,7 @@ pub(crate) struct TrafficForecaster {
     last: Mutex<BTreeMap<String, (Assumptions, Outcome)>>,
     fixed_names: FixedNamesCache,
     settled_zones: SettledZones,
+    delegations: Arc<Delegations>,
 }
 
 impl TrafficForecaster {
@@ -60,6 +67,7 @@ impl TrafficForecaster {
             last: Mutex::default(),
             fixed_names: FixedNamesCache::default(),
             settled_zones: SettledZones::default(),
+            delegations: Arc::default(),
         }
     }
 
@@ -121,8 +129,9 @@ impl TrafficForecaster {
         let (site, change) = (scenario.site.as_str(), scenario.change);
         let left = (change != SiteChange::Return).then_some(&values);
         let lines = providers.line_moves(&outcome, left, &self.settled_zones).await?;
-        let mut evidence =
-            Evidence { needs: spares::needs(steering, &snapshot, &lines), ..Evidence::default() };
+        let needs = self.spares(&snapshot, &values, &lines).await?;
+        let decided = spares::behind_proxies(&snapshot, &lines);
+        let mut evidence = Evidence { needs, decided, ..Evidence::default() };
         let mut risks = providers.risks(&outcome, scenario, book, &mut evidence).await?;
         risks.append(&mut outcome.risks);
         if change == SiteChange::Loss {
@@ -152,6 +161,9 @@ impl TrafficForecaster {
             let fixed = self.fixed_names.current(steering.member(), &values).await?;
             Box::pin(records::add(steering, site, &values, &fixed, effort, &mut evidence)).await?;
             evidence.decided.extend(aliases::spares_at(&snapshot, book, site, &lines));
+            let zones = delegations::zones(steering, &snapshot, &fixed).await?;
+            self.delegations.renew(&self.steering, &zones, effort).await;
+            self.delegations.judge(&zones, book, site, &mut evidence);
         }
         if !lines.is_empty() {
             evidence.unknowable.extend([
@@ -160,6 +172,21 @@ impl TrafficForecaster {
             ]);
         }
         Ok(TrafficForecast { published, lines, risks, evidence })
+    }
+
+    /// The tests that show whether the sites that take over in `moves` would serve their clients.
+    pub(crate) async fn spares(
+        &self,
+        snapshot: &SteeringSnapshot,
+        values: &PlaceValues,
+        moves: &[LineMove],
+    ) -> Result<Vec<Need>, SteeringError> {
+        if moves.is_empty() {
+            return Ok(Vec::new());
+        }
+        let member = self.steering.member();
+        let fixed = self.fixed_names.current(member, values).await?;
+        Ok(spares::needs(&self.steering, snapshot, moves, fixed.stored_names(member).await?))
     }
 
     async fn of_lines(&self, assumed: Assumptions) -> Result<Outcome, SteeringError> {

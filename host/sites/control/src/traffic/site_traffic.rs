@@ -99,7 +99,9 @@ impl Traffic for SiteTraffic {
 
     async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await;
-        Ok(spares::needs(&self.steering, &snapshot.map_err(sites_error)?, moves))
+        let snapshot = snapshot.map_err(sites_error)?;
+        let values = sites::PlaceValues::of(&snapshot, "");
+        self.forecaster.spares(&snapshot, &values, moves).await.map_err(sites_error)
     }
 
     async fn lingering(&self, site: &str) -> Result<Duration, SitesError> {

@@ -9,10 +9,14 @@ use portolan_dns::Family;
 use portolan_health::ProbeFailure;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{Health, Service, Site};
-use portolan_site_model::{DependencyKind, Effort, Finding, LineMove, Need, Proof, Trial};
+use portolan_site_model::{
+    Dependency, DependencyKind, Effort, Finding, LineMove, Need, Proof, Trial,
+};
 use portolan_steering::Steering;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{Message, message, now_ms};
+
+use super::forecast::StoredNames;
 
 /// The maximum number of health checks that this member runs for one request. For any checks beyond that number, it
 /// uses their last results.
@@ -25,6 +29,7 @@ pub(crate) fn needs(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
     moves: &[LineMove],
+    stored: &StoredNames,
 ) -> Vec<Need> {
     let addresses = snapshot.addresses();
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
@@ -65,9 +70,39 @@ pub(crate) fn needs(
         trial: Trial::Check(id.0),
     }));
     if steering.health.visitor().is_some() {
-        needs.extend(super::visits::needs(&health, moves));
+        needs.extend(super::visits::needs(&health, moves, stored));
     }
     needs
+}
+
+/// Doubts each private address that would have to be published behind a provider's proxy. Cloudflare refuses those.
+pub(crate) fn behind_proxies(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Dependency> {
+    let mut proxied = BTreeMap::new();
+    for moved in moves {
+        let mut all = moved.services.iter().filter_map(|it| snapshot.services.get(it));
+        if let Some(service) = all.find(|it| snapshot.is_proxied(&it.document)) {
+            proxied.extend(moved.to.iter().map(|site| (site, &service.document.name)));
+        }
+    }
+    let doubts = proxied.into_iter().filter_map(|(site, service)| {
+        let values = snapshot.values_of(snapshot.site(site)?);
+        let address = values.iter().find(|it| it.parse().is_ok_and(is_internal))?;
+        let text = message!(
+            "site-private-behind-proxy",
+            "the service {service} is behind its provider's proxy, which may refuse the private address {address}; give {site} a \
+             public one"
+        );
+        Some(Dependency::new(DependencyKind::Spare, Message::verbatim(site), Proof::Unproven, text))
+    });
+    doubts.collect()
+}
+
+/// Whether an address is of a private network (RFC 1918 or 4193) or of a carrier's NAT (RFC 6598).
+fn is_internal(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(it) => it.is_private() || matches!(it.octets(), [100, 64..128, ..]),
+        IpAddr::V6(it) => it.is_unique_local(),
+    }
 }
 
 /// The addresses of a site that a service's records would hold. Addresses that are down are left out, unless all are

@@ -22,6 +22,7 @@ use portolan_types::{Joined as _, Message, message};
 use tokio::time::{Instant, timeout};
 
 use self::ports::Comparison;
+use super::forecast::{StoredNames, is_own};
 use super::spares::served;
 use crate::progress::millis;
 
@@ -38,8 +39,13 @@ const SHOWN: usize = 8;
 
 /// Returns the tests to run for the predicted DNS failovers `moves`. Each test compares a standby web server with the
 /// active server that it would replace. Addresses without a health check are skipped.
-pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
-    let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
+pub(super) fn needs(
+    health: &SnapshotHealth<'_>,
+    moves: &[LineMove],
+    stored: &StoredNames,
+) -> Vec<Need> {
+    let snapshot = health.snapshot;
+    let mut pairs = BTreeMap::<ServerPair, [BTreeSet<String>; 2]>::new();
     for moved in moves {
         let leaving = moved.from.iter().find(|it| !moved.to.contains(it)).or(moved.from.first());
         let Some(active) = leaving.and_then(|it| snapshot.site(it)) else { continue };
@@ -57,20 +63,25 @@ pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need
             let (Target::Sites(_), Ok(name)) = (&service.target, service.domain()) else {
                 continue;
             };
+            let aliases = stored.aliases_of(&name).into_iter();
+            let aliases = aliases.filter(|it| !is_own(active, &it.1)).map(|it| host_for(&it.1));
+            let aliases = Vec::from_iter(aliases);
             for (spare, family) in
                 spares.iter().flat_map(|spare| families.iter().map(move |it| (spare, *it)))
             {
                 for pair in pairs_of(health, service, [active, spare], family).unwrap_or_default() {
-                    pairs.entry(pair).or_default().insert(host_for(&name));
+                    let [own, others] = pairs.entry(pair).or_default();
+                    own.insert(host_for(&name));
+                    others.extend(aliases.iter().cloned());
                 }
             }
         }
     }
-    let needs = pairs.into_iter().map(|(pair, hosts)| Need {
+    let needs = pairs.into_iter().map(|(pair, [hosts, aliases])| Need {
         kind: DependencyKind::Spare,
         subject: Message::verbatim(&pair.sites[1]),
         claim: Message::default(),
-        trial: Trial::Visit(ServerPair { hosts, ..pair }),
+        trial: Trial::Visit(ServerPair { hosts, aliases, ..pair }),
     });
     needs.collect()
 }
@@ -106,6 +117,7 @@ fn pairs_of(
         port,
         is_secure,
         hosts: BTreeSet::new(),
+        aliases: BTreeSet::new(),
     };
     Some(spares.into_iter().map(pair).collect())
 }
@@ -176,9 +188,7 @@ impl Visits {
 
     fn due(&self, pairs: &[Arc<ServerPair>], effort: Effort) -> Vec<(Arc<ServerPair>, String)> {
         let (mut last, mut due) = (self.0.lock(), Vec::new());
-        for (pair, host) in
-            pairs.iter().flat_map(|pair| pair.hosts.iter().map(move |it| (pair, it)))
-        {
+        for (pair, host) in pairs.iter().flat_map(|pair| pair.names().map(move |it| (pair, it))) {
             let known = last.get(&key(pair, host));
             if known.is_none_or(|(at, it)| at.elapsed() >= it.lifetime(effort)) {
                 due.push((known.map(|it| it.0), pair, host));
@@ -197,20 +207,22 @@ impl Visits {
 
     fn finding(&self, snapshot: &SteeringSnapshot, pair: &ServerPair, effort: Effort) -> Finding {
         let (last, [active, addr], site) = (self.0.lock(), pair.addresses, &pair.sites[1]);
-        let known = Vec::from_iter(pair.hosts.iter().filter_map(|it| last.get(&key(pair, it))));
+        let known = Vec::from_iter(pair.names().filter_map(|it| last.get(&key(pair, it))));
         let age_ms = known.iter().map(|it| millis(it.0.elapsed())).max().unwrap_or(0);
         let sites = pair.sites.each_ref().map(|it| snapshot.site(it));
         let is_accepted = |it: &&Difference| {
-            !it.is_worse
-                && sites.iter().flatten().any(|site| site.accepted_differences.contains(&it.id))
+            let mut accepted = sites.iter().flatten().flat_map(|site| &site.accepted_differences);
+            !it.is_worse && accepted.any(|id| *id == it.id || Some(id) == it.former_id.as_ref())
         };
         let (accepted, mut open): (Vec<_>, Vec<_>) =
             known.iter().flat_map(|it| &it.1.differences).partition(is_accepted);
         let listed = |all: &[&Difference]| {
             Vec::from_iter(all.iter().map(|it| it.text.clone())).first_few(SHOWN, "; ")
         };
-        let (missing, count) =
-            (pair.hosts.len() - known.len(), known.iter().filter(|it| it.1.has_reference).count());
+        let (missing, count) = (
+            pair.names().count() - known.len(),
+            known.iter().filter(|it| it.1.has_reference).count(),
+        );
         let finding = if open.iter().any(|it| it.is_worse) {
             open.retain(|it| it.is_worse);
             Finding::new(
@@ -265,6 +277,14 @@ impl Visits {
                 ),
             )
         };
-        finding.aged(age_ms)
+        let left = BTreeSet::from_iter(known.iter().flat_map(|it| &it.1.leaves_for));
+        let untested = (!left.is_empty()).then(|| {
+            message!(
+                "site-redirect-not-followed",
+                "what visitors get after a redirect to {hosts}",
+                hosts = Vec::from_iter(left.into_iter().map(Message::verbatim)).first_few(3, ", ")
+            )
+        });
+        Finding { untested: Vec::from_iter(untested), ..finding.aged(age_ms) }
     }
 }

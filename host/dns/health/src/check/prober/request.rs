@@ -23,7 +23,7 @@ use crate::check::probe::ProbeFailure;
 use crate::check::spec::{HttpCheck, Method};
 
 /// How many bytes of a response body are read at most.
-pub(super) const MAX_BODY: usize = 64 * 1024;
+const MAX_BODY: usize = 64 * 1024;
 /// How many bytes of a response's status line and headers are read at most.
 pub(super) const MAX_HEAD: usize = 64 * 1024;
 pub(super) const AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
@@ -137,7 +137,7 @@ async fn judge(
 ) -> Result<(), ProbeFailure> {
     check_status(response.status(), check)?;
     let found = search(response.into_body(), wanted.as_bytes()).await;
-    let wanted = wanted.escape_debug().to_string();
+    let wanted = wanted.escape_debug();
     Err(ProbeFailure::Down(match found.map_err(|error| broken(&error))? {
         Search::Found => return Ok(()),
         Search::Missing => message!("check-body-not-hold", "the body does not hold `{wanted}`"),

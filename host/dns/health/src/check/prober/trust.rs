@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_tls::{RootsError, public_verifier};
 use portolan_types::{Message, message, now_ms};
 use rustls::client::Resumption;
@@ -22,6 +23,9 @@ use crate::check::probe::{ProbeFailure, ProbeSetupError};
 use crate::check::spec::TlsCheck;
 
 const DAY_S: i64 = 86_400;
+
+/// The certificates that a server has presented, its own first.
+pub(super) type Presented = Arc<Mutex<Vec<CertificateDer<'static>>>>;
 
 /// The TLS client settings of probes, without the ALPN protocols, which each probe adds.
 pub(super) struct Trust {
@@ -49,7 +53,7 @@ impl Trust {
                 });
             }
         };
-        let anybody = config(Arc::new(AcceptAnyCertificate(provider)))?;
+        let anybody = config(Arc::new(AcceptAnyCertificate(provider, None)))?;
         Ok(Self { verified, anybody, verifier })
     }
 
@@ -74,6 +78,16 @@ impl Trust {
             check_expiry(chain, min_days)?;
         }
         Ok(stream)
+    }
+
+    /// Settings that offer the protocols of a browser, accept any certificate, and note it in `presented`.
+    pub(super) fn noting(&self, presented: &Presented) -> ClientConfig {
+        let mut config = self.anybody.clone();
+        let provider = Arc::clone(config.crypto_provider());
+        let verifier = AcceptAnyCertificate(provider, Some(Arc::clone(presented)));
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        config
     }
 
     fn config(&self, check: &TlsCheck) -> Result<&ClientConfig, ProbeFailure> {
@@ -187,17 +201,21 @@ fn lasts(left_s: i64, min_days: u32) -> Result<(), Message> {
 /// Accepts every certificate, as the operator asked with `danger_accept_any_certificate`. The server must
 /// still have the certificate's key.
 #[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>, Option<Presented>);
 
 impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         _server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        if let Some(presented) = &self.1 {
+            let chain = [end_entity].into_iter().chain(intermediates);
+            *presented.lock() = chain.map(|it| it.clone().into_owned()).collect();
+        }
         Ok(ServerCertVerified::assertion())
     }
 

@@ -37,7 +37,7 @@ pub(super) async fn follow(
     if effort == Effort::Routine && found.is_empty() {
         return Ok(None);
     }
-    let StoredNames { all, aliases } = fixed.stored_names(steering.member()).await?;
+    let stored @ StoredNames { all, aliases } = fixed.stored_names(steering.member()).await?;
     let mut here = Vec::from_iter(found.iter().map(|it| it.1.to_string()));
     let mut unknown = Vec::new();
     if effort > Effort::Routine {
@@ -59,13 +59,7 @@ pub(super) async fn follow(
             }
         }
     }
-    while let Some(target) = here.pop() {
-        for alias in aliases.get(&target).into_iter().flatten() {
-            if found.insert(alias.clone()) {
-                here.push(alias.1.to_string());
-            }
-        }
-    }
+    stored.add_aliases(here, found);
     Ok((!unknown.is_empty()).then(|| {
         message!(
             "site-aliases-unresolved",
@@ -80,7 +74,7 @@ pub(super) async fn follow(
 type Aliases = BTreeMap<String, Vec<(ZoneName, DomainName)>>;
 
 /// The DNS names that have static records, or a service whose records Portolan steers.
-pub(super) struct StoredNames {
+pub(crate) struct StoredNames {
     all: NameSet,
     aliases: Aliases,
 }
@@ -100,6 +94,27 @@ impl NameSet {
 }
 
 impl StoredNames {
+    /// The names whose fixed records lead to `name`, also through one another.
+    pub(crate) fn aliases_of(&self, name: &DomainName) -> Names {
+        let mut found = Names::new();
+        self.add_aliases(vec![name.to_string()], &mut found);
+        found
+    }
+
+    pub(super) fn has_aliases(&self) -> bool {
+        !self.aliases.is_empty()
+    }
+
+    fn add_aliases(&self, mut targets: Vec<String>, found: &mut Names) {
+        while let Some(target) = targets.pop() {
+            for alias in self.aliases.get(&target).into_iter().flatten() {
+                if found.insert(alias.clone()) {
+                    targets.push(alias.1.to_string());
+                }
+            }
+        }
+    }
+
     pub(super) async fn load(member: &Member) -> Result<Self, SteeringError> {
         let (state, mut all, mut links) =
             (member.state(Stale).await?, NameSet::default(), Vec::new());

@@ -66,9 +66,10 @@ pub(super) async fn add(
     Ok(())
 }
 
-pub(super) type Names = BTreeSet<(ZoneName, DomainName)>;
+pub(crate) type Names = BTreeSet<(ZoneName, DomainName)>;
 
-fn is_own(site: &Site, name: &DomainName) -> bool {
+/// Whether the operator has said that a name may go down with the site.
+pub(crate) fn is_own(site: &Site, name: &DomainName) -> bool {
     site.own_names.iter().any(|own| match own.as_str().strip_prefix('*') {
         Some(below) => name.as_str().ends_with(below),
         None => own == name,

@@ -10,8 +10,9 @@ use portolan_site_model::{Effort, ServerPair};
 use portolan_types::message;
 use tokio::time::Instant;
 
-/// The maximum number of HTTP redirects to follow on one server, and the time limit for following them.
-const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
+/// While two servers seem to differ, both are visited again: at most this often, and more than once only for this long
+/// after the start.
+const REPEATS: (usize, Duration) = (5, Duration::from_secs(4));
 
 /// How a standby web server differs from the active server for one name.
 #[derive(Clone, Default)]
@@ -24,6 +25,8 @@ pub(super) struct Comparison {
     /// useless HTTP requests.
     is_foreign: bool,
     pub(super) differences: Vec<Difference>,
+    /// The hosts outside the service to which the standby redirects.
+    pub(super) leaves_for: Vec<String>,
 }
 
 impl Comparison {
@@ -73,6 +76,7 @@ pub(super) async fn compare(
         all.has_reference |= found.has_reference;
         all.scheme = all.scheme.or(found.scheme);
         all.differences.extend(found.differences);
+        all.leaves_for.extend(found.leaves_for);
     }
     all.is_foreign = pair.port.is_some() && checked.or(all.scheme).is_none();
     all
@@ -87,57 +91,53 @@ async fn at_port(
     port: u16,
     scheme: Option<Scheme>,
 ) -> Option<Comparison> {
-    let ([active, spare], is_checked) =
-        (pair.addresses.map(|it| SocketAddr::new(it, port)), pair.port == Some(port));
+    let [active, spare] = pair.addresses.map(|it| SocketAddr::new(it, port));
     visitor.may_reach(spare.ip()).then_some(())?;
-    let began = Instant::now();
-    let (scheme, mut theirs) = match scheme {
-        Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
+    let scheme = match scheme {
+        Some(scheme) => scheme,
         None => visitor.explore(active, host).await?,
     };
-    // A port without a health check, such as 80 or 443, may belong to another application. Compare the active and
-    // standby servers on it only if the active one serves this host name there. Its certificate or HTTP status must
-    // show that.
-    let is_served = match &theirs.certificate {
-        Some(certificate) => is_checked || certificate.has_name,
-        None => {
-            is_checked || theirs.page.as_ref().is_ok_and(|it| it.status < 400 || it.status == 401)
-        }
+    let began = Instant::now();
+    let is_moved = |name: &str| pair.hosts.contains(name) || pair.aliases.contains(name);
+    let browse = |server| visitor.browse(server, host, scheme, &is_moved);
+    let mut theirs = browse(active).await;
+    // A port without a health check may belong to another application, and an alias may have another purpose. Compare the
+    // two servers then only if the active one serves this host name there. Its certificate or HTTP status must show that.
+    let is_checked = pair.port == Some(port) && pair.hosts.contains(host);
+    let is_served = match (&theirs.first.certificate, &theirs.first.page) {
+        (Some(certificate), _) => certificate.has_name,
+        (None, page) => page.as_ref().is_ok_and(|it| it.status < 400 || it.status == 401),
     };
-    is_served.then_some(())?;
+    (is_checked || is_served).then_some(())?;
+    let mut ours = browse(spare).await;
+    let mut found = ours.differences_from(&theirs, host, &pair.sites);
+    // What differs between two visits to one server is no difference between the servers.
+    for round in 0..REPEATS.0 {
+        let is_late = round > 0 && began.elapsed() > REPEATS.1;
+        if found.is_empty() || found.iter().any(|it| it.is_worse) || is_late {
+            break;
+        }
+        let again = tokio::join!(browse(spare), browse(active));
+        if again.1.is_reference() && ours.differences_from(&again.1, host, &pair.sites).is_empty() {
+            found.clear();
+            break;
+        }
+        ours.repeat(again.0);
+        theirs.repeat(again.1);
+        found = ours.differences_from(&theirs, host, &pair.sites);
+    }
     let is_web = pair.is_secure.is_some() || pair.port.is_none_or(|it| usual(it).is_some());
     let is_needed = is_checked || scheme == Scheme::Https && is_web;
-    let mut found =
-        visitor.visit(spare, host, scheme).await.differences_from(&theirs, host, &pair.sites);
-    let has_reference = theirs.page.as_ref().is_ok_and(|it| it.status < 500);
-    // Follow redirects, because a proxy redirects by itself even if the application behind it is dead.
-    let (origin, mut path) = (
-        format!("{}://{host}:{port}", if scheme == Scheme::Https { "https" } else { "http" }),
-        "/".to_owned(),
-    );
-    for _ in 0..REDIRECTS.0 {
-        let next = theirs.page.ok().and_then(|it| it.next_path(&format!("{origin}{path}")));
-        let Some(next) = next.filter(|_| began.elapsed() < REDIRECTS.1) else { break };
-        let visits = tokio::join!(
-            visitor.visit_path(spare, host, scheme, &next),
-            visitor.visit_path(active, host, scheme, &next)
-        );
-        for difference in visits.0.differences_from(&visits.1, host, &pair.sites) {
-            if found.iter().all(|it| it.id != difference.id) {
-                found.push(difference);
-            }
-        }
-        (theirs, path) = (visits.1, next);
-    }
-    let differences = found.into_iter().map(|Difference { id, text, is_worse }| Difference {
-        id,
-        is_worse: is_worse && is_needed,
-        text: message!("site-difference-for", "{text} (for {host}:{port})"),
+    let differences = found.into_iter().map(|it| Difference {
+        is_worse: it.is_worse && is_needed,
+        text: message!("site-difference-for", "{text} (for {host}:{port})", text = it.text),
+        ..it
     });
     Some(Comparison {
-        scheme: is_checked.then_some(scheme),
+        scheme: (pair.port == Some(port)).then_some(scheme),
         is_foreign: false,
         differences: differences.collect(),
-        has_reference,
+        leaves_for: Vec::from_iter(ours.leaves_for()),
+        has_reference: theirs.is_reference(),
     })
 }
