@@ -173,3 +173,12 @@ def test_a_record_that_the_vendor_steers_is_not_taken_over(bound, vendor, fields
     with socket.create_server((MAIN, port := free_port())):
         refusal = bound(f"dns failover www.{ZONE} main={MAIN} spare={SPARE} --check-tcp {port} --ttl 60", fails=True)
     assert "in the vendor's console" in refusal and vendor.history("www") == [[(MAIN, 3600)]]
+
+
+@only("namesilo")
+def test_the_forecast_allows_for_the_time_that_namesilo_takes_to_publish(bound, vendor):
+    port = free_port()
+    with socket.create_server((SPARE, port), backlog=4096), socket.create_server((MAIN, port), backlog=4096):
+        bound(f"dns failover www.{ZONE} main={MAIN} spare={SPARE} --check-tcp {port} --ttl 3600")
+        plan = json.loads(bound("site evacuate main --json"))
+    assert [it["provider_ms"] for it in plan["forecast"]["lines"]] == [900_000]

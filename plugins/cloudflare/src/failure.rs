@@ -45,8 +45,8 @@ pub(crate) fn failure(response: &Response, what: &str) -> Failure {
         // the permission.
         6003 | 9106 | 9107 | 9109 | 10000 | 10001 => Error::Auth(text),
         7000 | 7003 => Error::NotFound(text),
-        // The service does not allow changes by API under some top-level domains.
-        1038 => Error::Unsupported(text),
+        // The service does not allow changes by API under some top-level domains, or of a read-only record.
+        1038 | 1043 => Error::Unsupported(text),
         _ => response.error(what, &reason),
     })
 }

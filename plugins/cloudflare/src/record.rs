@@ -55,6 +55,9 @@ const AUTOMATIC_SECONDS: u32 = 300;
 /// The name of the attribute that marks a record as behind Cloudflare's proxy.
 pub(crate) const PROXIED: &str = "proxied";
 
+/// Why a record with `meta.read_only` cannot be changed.
+const READ_ONLY: &str = "is read-only, because it belongs to a Worker or another product of Cloudflare; release it there";
+
 /// A record or a zone as the service returns it. One type serves both, because each type's parser adds some KB to the
 /// component.
 #[derive(Clone, Debug, Deserialize)]
@@ -79,9 +82,10 @@ pub(crate) struct Entry {
     comment: Option<String>,
     tags: Option<Vec<String>>,
     settings: Option<Details>,
+    meta: Option<Details>,
 }
 
-/// The fields of a reply's nested objects: a zone's plan, a list's paging, and a record's settings. One type serves
+/// The fields of a reply's nested objects: a zone's plan, a list's paging, and a record's settings and `meta`. One type serves
 /// all, to keep the component small.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Details {
@@ -89,6 +93,8 @@ pub(crate) struct Details {
     pub(crate) legacy_id: Option<String>,
     /// The number of entries on all pages of a list.
     pub(crate) total_count: Option<usize>,
+    /// Whether another product of the service, such as a Worker, owns the record.
+    read_only: Option<bool>,
     /// This and the following fields are a record's settings.
     flatten_cname: Option<bool>,
     ipv4_only: Option<bool>,
@@ -104,13 +110,14 @@ impl Entry {
             ALIAS.clone_into(&mut rtype);
         }
         let attributes = self.attributes();
+        let is_locked = self.meta.as_ref().is_some_and(|it| it.read_only == Some(true));
         let record = Record {
             value: RecordValue::new(self.content(&rtype)),
             extras: String::new(),
             id: self.id,
             key: RecordKey::new(name, rtype, DEFAULT_LINE),
             ttl: self.ttl.unwrap_or(AUTOMATIC_TTL),
-            locked: None,
+            locked: is_locked.then(|| READ_ONLY.to_owned()),
         };
         record.with_attributes(&attributes)
     }

@@ -2,6 +2,7 @@
 
 mod files;
 mod refused;
+mod vendors_ways;
 mod watching;
 mod whole_name;
 

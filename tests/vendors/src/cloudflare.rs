@@ -49,6 +49,8 @@ pub struct CloudflareRecord {
     pub tags: Vec<String>,
     /// Switches of this record: `{"ipv4_only": true}`.
     pub settings: Value,
+    /// Whether a Worker owns it.
+    pub read_only: bool,
 }
 
 impl CloudflareRecord {
@@ -66,6 +68,7 @@ impl CloudflareRecord {
             comment: None,
             tags: Vec::new(),
             settings: json!({}),
+            read_only: false,
         }
     }
 }

@@ -21,7 +21,9 @@ use portolan_api_types::dns::{
     RecordsOptions, RecordsView, ServiceFilter, SteeringEvent, SurvivorZones, TestOptions,
     Verifications, ZoneHistory, ZoneList, ZonePlans, ZoneStatuses,
 };
+use portolan_dns::ZoneName;
 use portolan_nameserver::{PLUGIN, delete_zone, served_zones};
+use portolan_sites::traffic::provider_trial;
 use portolan_types::message;
 use portolan_types::mode::ModeChange;
 use serde_json::Value;
@@ -30,7 +32,7 @@ use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::params::{Names, Params};
 use crate::preconditions::{Preconditions, revision};
-use crate::replies::{Accepted, Found};
+use crate::replies::{Accepted, Found, Warned};
 use crate::sse::{self, Follow, Journal};
 use crate::streamed::Streamed;
 use crate::{ApiError, Shared};
@@ -127,9 +129,15 @@ pub(crate) async fn put_mode(
     State(state): Shared,
     Names(zone): Names,
     Json(body): Json<ModeChange>,
-) -> Result<NoContent, ApiError> {
-    state.steering.reconciler.set_mode(&zone, body.mode).await?;
-    Ok(NoContent)
+) -> Result<Warned<NoContent>, ApiError> {
+    let steering = &state.steering;
+    let begins = ZoneName::parse(&zone).ok().filter(|it| steering.store.is_watched(it));
+    steering.reconciler.set_mode(&zone, body.mode).await?;
+    let doubt = match begins.filter(|it| !steering.store.is_watched(it)) {
+        Some(zone) => provider_trial::doubt_about(steering, &zone).await,
+        None => None,
+    };
+    Ok(Warned(NoContent, doubt))
 }
 
 /// `DELETE /api/v1/dns/zones/{zone}`: removes the zone from the embedded DNS server. Refused while a `local` provider

@@ -64,11 +64,11 @@ impl<T: JsonSchema> Reply for Document<T> {
     }
 }
 
-/// A stored document, with an optional warning about why it cannot work yet. The warning goes into the `Warning` header
-/// in the format that Kubernetes uses: `299 - "TEXT"`.
-pub(crate) struct Warned<T>(pub(crate) Document<T>, pub(crate) Option<Message>);
+/// The reply to a change, with an optional warning about why it cannot work yet. The warning goes into the `Warning`
+/// header in the format that Kubernetes uses: `299 - "TEXT"`.
+pub(crate) struct Warned<T>(pub(crate) T, pub(crate) Option<Message>);
 
-impl<T: Serialize> IntoResponse for Warned<T> {
+impl<T: IntoResponse> IntoResponse for Warned<T> {
     fn into_response(self) -> Response {
         let mut response = self.0.into_response();
         let value = self
@@ -79,8 +79,8 @@ impl<T: Serialize> IntoResponse for Warned<T> {
     }
 }
 
-impl<T: JsonSchema> Reply for Warned<T> {
+impl<T: Reply> Reply for Warned<T> {
     fn describe(operation: &mut Operation<'_>) {
-        Document::<T>::describe(operation);
+        T::describe(operation);
     }
 }

@@ -156,7 +156,7 @@ async fn put<R: Managed, G: Rights<R>>(
     Params(options): Params<R::PutOptions>,
     conditions: Preconditions,
     Unparsed(body, _): Unparsed<R::Spec>,
-) -> Result<Warned<R::View>, ApiError> {
+) -> Result<Warned<Document<R::View>>, ApiError> {
     let (write, domains, body) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &body);
     let store = |revision| async move {
@@ -179,7 +179,7 @@ async fn patch<R: Patchable, G: Rights<R>>(
     Params(options): Params<R::PutOptions>,
     conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<R::Spec>>,
-) -> Result<Warned<R::View>, ApiError> {
+) -> Result<Warned<Document<R::View>>, ApiError> {
     let (write, domains, patch) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &patch);
     let merge = |revision| async move {

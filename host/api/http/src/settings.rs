@@ -19,7 +19,7 @@ pub(crate) async fn set(
     State(state): Shared,
     conditions: Preconditions,
     Json(wanted): Json<GroupSettings>,
-) -> Result<Warned<GroupSettings>, ApiError> {
+) -> Result<Warned<Document<GroupSettings>>, ApiError> {
     let (settings, wanted) = (&state.settings, &wanted);
     let current = || async { Ok::<_, ApiError>(Some(settings.stored().await?.1)) };
     let store = |expected| async move { Ok::<_, ApiError>(settings.set(wanted, expected).await?) };

@@ -76,8 +76,8 @@ pub use plan::{
 };
 pub use portolan_types::address::{Family, embedded_ipv4, is_global};
 pub use provider::{
-    Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
-    ZonePage,
+    Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage,
+    Serving, Zone, ZonePage,
 };
 pub use record::{
     Details, Facts, RecordData, RecordKey, RecordSet, RecordValue, Restriction, at_name,

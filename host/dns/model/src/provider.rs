@@ -77,11 +77,27 @@ pub struct Caps {
     pub changes_per_call: u32,
     /// How long after a change a read may still show the old state.
     pub settle: Duration,
+    /// How the name servers differ from what a read shows.
+    pub serving: Serving,
     /// The attributes that the provider's records can have.
     pub attributes: AttributeSchemas,
 }
 
+/// What a provider's name servers do that its API does not show.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Serving {
+    /// How long they may take to serve a change that a read shows.
+    pub lag: Duration,
+    /// Whether they may answer with only some addresses of a set that has no weights.
+    pub may_pick: bool,
+}
+
 impl Caps {
+    /// How long after a change the name servers may still give the old answer, as far as the provider says.
+    pub fn served_within(&self) -> Duration {
+        self.settle + self.serving.lag
+    }
+
     /// Whether records of this type can be read and written.
     pub fn holds(&self, rtype: &RecordType) -> bool {
         let generic = || self.record_types.iter().any(|known| known.is(GENERIC));

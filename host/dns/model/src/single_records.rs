@@ -220,6 +220,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES_PER_CALL,
             settle: description.settle,
+            serving: description.serving,
             attributes: description.attributes.clone(),
         })
     }

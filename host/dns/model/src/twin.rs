@@ -128,6 +128,7 @@ impl Twin {
             max_values: 8,
             changes_per_call: 50,
             settle: Duration::ZERO,
+            serving: crate::Serving::default(),
         };
         Arc::new(Self {
             zones,

@@ -262,6 +262,7 @@ impl DnsProvider for Local {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES as u32,
             settle: Duration::ZERO,
+            serving: portolan_dns::Serving::default(),
         })
     }
 

@@ -105,7 +105,7 @@ pub(crate) struct Composition {
     pub(crate) unheld: Vec<Desired>,
     services: Vec<Served>,
     provider: ProviderCalls,
-    caps: Caps,
+    pub(crate) caps: Caps,
     snapshot: Arc<SteeringSnapshot>,
     basis: Basis,
 }

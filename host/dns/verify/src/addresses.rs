@@ -105,6 +105,11 @@ impl AddressSets {
         }
     }
 
+    /// Lets a name server answer with only some addresses of each set.
+    pub fn allow_picking(&mut self) {
+        self.sets.iter_mut().for_each(|it| it.is_picked = true);
+    }
+
     /// Marks the address sets with this key as leftovers: they still exist, but should have been deleted.
     pub fn mark_leftover(&mut self, key: &RecordKey) {
         for set in &mut self.sets {

@@ -13,7 +13,7 @@ mod followers;
 mod forecast;
 mod layout;
 mod nodes;
-mod provider_trial;
+pub mod provider_trial;
 mod site_traffic;
 mod sites;
 mod spares;

@@ -147,7 +147,8 @@ impl Case {
         rank(self.incident.kind, &self.incident.subject) == 0
     }
 
-    pub(crate) fn began_near(&self, began_ms: u64) -> bool {
+    /// Whether a failure that began at this time may have the same cause.
+    pub fn began_near(&self, began_ms: u64) -> bool {
         self.incident.began_ms.abs_diff(began_ms) <= TOGETHER_MS
     }
 

@@ -279,6 +279,7 @@ impl Recording {
             observed_resources: &self.resources.observed,
             passing_ms,
         };
+        self.services.hear_providers(&domains.steering, &snapshot).await;
         self.services.look(ledger, &domains.steering, &snapshot, &found);
         self.services.tell_what_if(ledger, what_ifs);
         let now_ms = ledger.now_ms();
@@ -302,9 +303,12 @@ impl Recording {
             |place| {
                 self.shards.is_in_doubt(place)
                     || self.resources.doubts.contains(place)
+                    || self.services.is_moving_at(place, now_ms)
                     || sites::is_in_doubt(&domains.steering, &snapshot, place)
             },
-            |place| sites::is_returning(&snapshot, place),
+            |place| {
+                sites::is_returning(&snapshot, place) || self.services.is_moving_at(place, now_ms)
+            },
         );
     }
 }

@@ -83,6 +83,22 @@ pub struct Manifest {
     /// The schema of each attribute that the DNS service stores with records, keyed by attribute name.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     pub attributes: serde_json::Map<String, serde_json::Value>,
+    /// How the DNS service's name servers differ from its API. The first entry that fits a binding applies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub name_servers: Vec<NameServerHabits>,
+}
+
+/// What the name servers of a DNS service do that its API does not show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct NameServerHabits {
+    /// The settings that a binding must have. Empty for all bindings.
+    #[serde(skip_serializing_if = "serde_json::Map::is_empty")]
+    pub if_settings: serde_json::Map<String, serde_json::Value>,
+    /// How long they may take to serve a change.
+    pub lag_seconds: u16,
+    /// Whether they may answer with only some addresses of a set that has no weights.
+    pub may_pick: bool,
 }
 
 /// An optional CNAME feature of a DNS service.
@@ -136,6 +152,12 @@ const MAX_CREDENTIALS: usize = 64;
 const MAX_TOKENS: usize = 4;
 
 impl Manifest {
+    /// The habits of the name servers for a binding with these settings.
+    pub fn name_servers_for(&self, settings: &serde_json::Value) -> Option<&NameServerHabits> {
+        let mut all = self.name_servers.iter();
+        all.find(|it| it.if_settings.iter().all(|(name, value)| settings[name] == *value))
+    }
+
     /// Reads and checks a manifest. An error says what is wrong with it, and where.
     pub fn parse(bytes: &[u8]) -> Result<Self, LoadError> {
         let wrong = LoadError::Manifest;

@@ -123,6 +123,27 @@ async fn a_watched_name_is_down_until_somebody_else_moves_it_and_its_incident_co
     assert_eq!(account.writes(), 0);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watched_name_is_judged_by_the_server_that_the_vendor_leads_to() {
+    let home = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = home.local_addr().unwrap().port();
+    let spare = TcpListener::bind(("127.0.0.2", port)).await.unwrap();
+    let record = CloudflareRecord { ttl: 60, ..CloudflareRecord::new(WWW, "A", "127.0.0.2") };
+    let account = cloudflare(&[record]).await;
+    let servers = format!("home=127.0.0.1 spare=127.0.0.2 --check-tcp {port}");
+    account.run(&format!("dns failover {WWW} {servers} --mode watch")).await.done();
+    portolan_says(&account.group, "availability --kind service", "up, only watched").await;
+    drop(home);
+    portolan_says(&account.group, "incident show 1 --json", "lost a spare server").await;
+    let said = portolan(&account.group, "availability --kind service").await;
+    assert!(said.contains("up, only watched"), "{said}");
+
+    let _home = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+    drop(spare);
+    portolan_says(&account.group, "incident list --json", "Portolan only watches the zone").await;
+    portolan_says(&account.group, "availability --kind service", "down, only watched").await;
+}
+
 /// Production, which has changed a record since its backup, and the group that was restored from that.
 async fn with_staging(mode: &str) -> (Account<CloudflareStub>, Cluster) {
     let account = cloudflare(&[]).await;

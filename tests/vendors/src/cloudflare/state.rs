@@ -104,14 +104,27 @@ impl Zone {
         found.ok_or_else(|| Refusal::new(404, 81044, "Record does not exist."))
     }
 
-    pub(super) fn delete(&mut self, id: &str) -> Result<CloudflareRecord, Refusal> {
+    /// The code and the text for a read-only record are from users' reports, and its status is guessed.
+    fn find_changeable(&self, id: &str) -> Result<usize, Refusal> {
         let at = self.find(id)?;
+        match self.records[at].read_only {
+            true => Err(Refusal::new(
+                400,
+                1043,
+                "Unable to edit this record because this has been configured as read only.",
+            )),
+            false => Ok(at),
+        }
+    }
+
+    pub(super) fn delete(&mut self, id: &str) -> Result<CloudflareRecord, Refusal> {
+        let at = self.find_changeable(id)?;
         Ok(self.records.remove(at))
     }
 
     /// Changes what the body says; the rest stays.
     pub(super) fn patch(&mut self, id: &str, body: &Value) -> Result<CloudflareRecord, Refusal> {
-        let at = self.find(id)?;
+        let at = self.find_changeable(id)?;
         let record = self.written(body, self.records[at].clone())?;
         self.records[at] = record.clone();
         Ok(record)
@@ -119,7 +132,7 @@ impl Zone {
 
     /// Puts a new record in a record's place: what the body leaves out falls back to its default.
     pub(super) fn put(&mut self, id: &str, body: &Value) -> Result<CloudflareRecord, Refusal> {
-        let at = self.find(id)?;
+        let at = self.find_changeable(id)?;
         let fresh = CloudflareRecord { id: id.to_owned(), ..CloudflareRecord::new("", "", "") };
         let record = self.written(required(body)?, fresh)?;
         self.records[at] = record.clone();
@@ -162,6 +175,13 @@ impl Zone {
         if proxied && !PROXIABLE.contains(&rtype.as_str()) {
             return Err(invalid(9041, "This DNS record cannot be proxied."));
         }
+        // Which other addresses the service refuses is not known.
+        if proxied && content.parse().is_ok_and(|it: std::net::Ipv4Addr| it.is_private()) {
+            return Err(invalid(
+                9003,
+                &format!("Target {content} is not allowed for a proxied record."),
+            ));
+        }
         let ttl = body.get("ttl").map_or(Some(u64::from(base.ttl)), Value::as_u64);
         let record = CloudflareRecord {
             name,
@@ -181,6 +201,7 @@ impl Zone {
             data,
             rtype,
             id: base.id,
+            read_only: false,
         };
         self.check(&record)?;
         Ok(record)
@@ -283,7 +304,7 @@ impl CloudflareRecord {
             "proxiable": PROXIABLE.contains(&self.rtype.as_str()), "proxied": self.proxied,
             // Also if it was added without the API.
             "ttl": if self.proxied { 1 } else { self.ttl },
-            "settings": self.settings, "meta": {}, "comment": self.comment, "tags": self.tags,
+            "settings": self.settings, "meta": if self.read_only { json!({"read_only": true}) } else { json!({}) }, "comment": self.comment, "tags": self.tags,
             "created_on": "2014-01-01T05:20:00.12345Z", "modified_on": "2014-01-01T05:20:00.12345Z",
         });
         if let Some(priority) = self.priority {

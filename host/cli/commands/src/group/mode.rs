@@ -102,7 +102,13 @@ impl Subject {
                 }
                 Ok(())
             }
-            Self::Zone(zone) => Ok(session.api.call(dns::put_mode(zone, mode)).await.map(drop)?),
+            Self::Zone(zone) => {
+                if let Some(warning) = session.api.call(dns::put_mode(zone, mode)).await?.warning()
+                {
+                    session.note(&format!("warning: {self}: {warning}"));
+                }
+                Ok(())
+            }
             Self::Resource(name) => {
                 set_field::<SiteResources>(session, name, "/resource", mode).await
             }

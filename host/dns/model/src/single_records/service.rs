@@ -28,6 +28,8 @@ pub struct Description {
     pub needs_default_line: bool,
     /// How long the DNS service may still list the old records after a change.
     pub settle: Duration,
+    /// How the name servers differ from what the service lists.
+    pub serving: crate::Serving,
     /// Whether the DNS service takes and returns TXT values as plain text, without quotation marks.
     pub plain_txt: bool,
     /// Whether the DNS service can store a record without serving it.

@@ -11,7 +11,7 @@ use portolan_dns::{
     AttributeSchemas, AttributeValue, Attributes, Caps, Change, ConnectError, Details, DnsProvider,
     DomainName, Features, InvalidValue, Line, LineCode, LineMap, Outcome, PerItem, ProviderError,
     Providers, RecordData, RecordKey, RecordPage, RecordSet, RecordType, RecordValue, Recorder,
-    SetId, UnsealedBinding, Zone, ZoneName, ZonePage,
+    Serving, SetId, UnsealedBinding, Zone, ZoneName, ZonePage,
 };
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::{
@@ -156,7 +156,12 @@ fn connect_with(
             ),
         )
     })?;
-    if let Some(provider) = records::connect(plugin, &grants, &attributes) {
+    let serving = plugin.manifest().name_servers_for(&grants.settings).map(|it| Serving {
+        lag: Duration::from_secs(it.lag_seconds.into()),
+        may_pick: it.may_pick,
+    });
+    let serving = serving.unwrap_or_default();
+    if let Some(provider) = records::connect(plugin, &grants, &attributes, serving) {
         return match codes.is_empty() {
             true => Ok(provider),
             false => Err(wrong_lines(message!(
@@ -169,6 +174,7 @@ fn connect_with(
         plugin: plugin.dns(grants),
         line_map: LineMap::new(codes).map_err(|why| wrong_lines(why.0))?,
         cname: plugin.manifest().cname.clone(),
+        serving,
         attributes,
     }))
 }
@@ -234,6 +240,7 @@ struct PluginProvider {
     plugin: DnsPlugin,
     line_map: LineMap,
     cname: Vec<CnameSupport>,
+    serving: Serving,
     attributes: AttributeSchemas,
 }
 
@@ -248,7 +255,12 @@ impl DnsProvider for PluginProvider {
     }
 
     async fn describe(&self) -> Result<Caps, ProviderError> {
-        caps(self.plugin.describe().await.map_err(reading)?, &self.cname, &self.attributes)
+        caps(
+            self.plugin.describe().await.map_err(reading)?,
+            &self.cname,
+            &self.attributes,
+            self.serving,
+        )
     }
 
     async fn validate(&self) -> Result<(), ProviderError> {
@@ -377,6 +389,7 @@ fn caps(
     caps: sandbox::Caps,
     cname: &[CnameSupport],
     attributes: &AttributeSchemas,
+    serving: Serving,
 ) -> Result<Caps, ProviderError> {
     let has = |feature| caps.features.contains(feature);
     Ok(Caps {
@@ -397,6 +410,7 @@ fn caps(
         attributes: attributes.clone(),
         changes_per_call: caps.changes_per_call,
         settle: Duration::from_millis(caps.settle_ms.into()),
+        serving,
     })
 }
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::{Revision, Space};
+use portolan_consensus::Revision;
 use portolan_dns::{DnsProvider as _, DomainName, ZoneName};
-use portolan_steering_store::{ActiveCopy, Scope, SteeringError, ZoneState, keys};
+use portolan_steering_store::{ActiveCopy, Scope, SteeringError};
 use portolan_types::now_ms;
-use portolan_verify::{Servers, Verdict};
+use portolan_verify::{Expected, Servers, Verdict};
 use tokio::time::{Instant, sleep_until};
 
 use crate::Steering;
@@ -37,9 +37,10 @@ pub struct Answered {
     pub except: BTreeSet<DomainName>,
 }
 
-/// A failover that is waiting to show up in DNS answers. It holds a sample of the moved domain names to query, the
+/// A failover that is waiting to show up in DNS answers. It holds the moved domain names, a sample to query, the
 /// failover's store revision, and the time when it was noticed.
 struct Moved<'a> {
+    names: &'a BTreeSet<DomainName>,
     sample: &'a BTreeSet<DomainName>,
     revision: Revision,
     noticed_ms: u64,
@@ -55,7 +56,8 @@ impl Steering {
         revision: Revision,
     ) -> Result<Answered, SteeringError> {
         let sample = names.iter().rev().step_by(names.len().div_ceil(SAMPLE).max(1));
-        let moved = Moved { sample: &sample.cloned().collect(), revision, noticed_ms: now_ms() };
+        let moved =
+            Moved { names, sample: &sample.cloned().collect(), revision, noticed_ms: now_ms() };
         let copies = self.store.copies(Stale).await?.of(zone);
         let mut all = Answered {
             at_ms: moved.noticed_ms,
@@ -79,6 +81,7 @@ impl Steering {
         let (began, copy) = (Instant::now(), &active.copy);
         let held = self.connections.binding_at(copy, Stale).await?;
         let provider = self.connections.connect(&held.name, &held.stored)?;
+        let caps = provider.describe().await.map_err(|it| provider.failed("describe", it))?;
         let mut servers = Servers::default();
         if held.stored.document.verify.enabled {
             servers =
@@ -88,6 +91,14 @@ impl Steering {
             let scope = Scope::Names(moved.sample.clone());
             let desired = self.verifier.desired_now(copy, &scope).await?;
             let mut expected = Vec::from_iter(desired.into_values());
+            // The answers for a name behind the provider's proxy never change, so only the provider can tell.
+            let snapshot = self.store.snapshot();
+            let is_proxied = |it: &mut Expected| {
+                let mut services =
+                    it.services.iter().filter_map(|it| snapshot.services.get(it.as_str()));
+                services.any(|it| snapshot.is_proxied(&it.document))
+            };
+            let has_proxied = expected.extract_if(.., is_proxied).count() > 0;
             if held.is_mirrored {
                 self.verifier.accept_unheld(copy, &servers, &mut expected).await?;
             }
@@ -103,44 +114,42 @@ impl Steering {
                 }
             }
             let are_stragglers = except.len() < reports.len() && began.elapsed() > STRAGGLERS;
-            if is_asked && (except.is_empty() || are_stragglers) {
+            let is_right = except.is_empty() || are_stragglers;
+            if is_right && is_asked && !has_proxied {
                 return Ok(Answered { at_ms: now_ms(), except, is_confirmed: true });
             }
-            if !is_asked && self.has_sent(active, moved).await? {
-                let caps = provider.describe().await;
-                let settle = caps.map_err(|it| provider.failed("describe", it))?.settle;
-                return Ok(Answered {
-                    at_ms: now_ms() + settle.as_millis() as u64,
-                    except,
-                    is_confirmed: false,
-                });
+            if is_right && let Some(refused) = self.sent_except(active, moved).await? {
+                let lag = if is_asked { Duration::ZERO } else { caps.served_within() };
+                except.extend(refused);
+                let at_ms = now_ms() + lag.as_millis() as u64;
+                return Ok(Answered { at_ms, except, is_confirmed: is_asked });
             }
             let pause = (began.elapsed() / PRECISION).clamp(PAUSES.0, PAUSES.1);
             sleep_until(turn.max(Instant::now() + pause)).await;
         }
     }
 
-    /// Whether the record changes of the failover `moved` have reached the DNS provider in `active`. They have once the
-    /// reconciler has run after the failover and left the zone in sync.
-    async fn has_sent(
+    /// The names of the failover `moved` that the DNS provider in `active` has refused. `None` until it has the others.
+    async fn sent_except(
         &self,
         active: &ActiveCopy,
         moved: &Moved<'_>,
-    ) -> Result<bool, SteeringError> {
-        let status = self.reconciler.statuses.of(active).await?;
-        if status.watched {
+    ) -> Result<Option<BTreeSet<DomainName>>, SteeringError> {
+        if self.store.is_watched(&active.copy.zone) {
             // A watch-only zone may never be fully in sync. So check only that the names that failed over have their
             // desired values at the provider.
             let scope = Scope::Names(moved.sample.clone());
             let survey = self.reconciler.planner.survey(&active.copy, scope, Stale).await?;
-            return Ok(survey.plan.changes().all(|it| {
+            let has_all = survey.plan.changes().all(|it| {
                 let [before, after] =
                     [&it.before, &it.after].map(|set| set.as_ref().map(|set| &set.data.values));
                 before == after
-            }));
+            });
+            return Ok(has_all.then(BTreeSet::new));
         }
-        let changed = self.member().modified(Space::Steering, &keys::history(&active.copy.zone));
-        let is_later = changed > moved.revision || status.last_good_ms > Some(moved.noticed_ms);
-        Ok(is_later && status.state == ZoneState::InSync)
+        let delivery = self.delivery_at(std::slice::from_ref(active)).await?;
+        let refused =
+            moved.names.iter().filter(|it| !delivery.has(it, moved.revision, moved.noticed_ms));
+        Ok(Some(BTreeSet::from_iter(refused.cloned())).filter(|it| it.len() < moved.names.len()))
     }
 }

@@ -46,7 +46,7 @@ impl ZoneVerifier {
         let ttl = Duration::from_secs(served.map(|it| it.client_ttl()).max().unwrap_or(0).into());
         let is_answered =
             survey.is_verified && self.until_answered(&survey, names, deadline).await?;
-        Ok(if is_answered { ttl } else { ttl + survey.caps.settle })
+        Ok(if is_answered { ttl } else { ttl + survey.caps.served_within() })
     }
 
     /// Waits until the provider has the desired records at `names`. Each attempt reads the store and the provider

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::delays::Samples;
+use super::delivery::WatchedRecords;
 use crate::planner::Survey;
 
 /// One mailbox for each zone at each provider, in which the reconciler leaves the expected DNS answers for the task
@@ -27,6 +28,7 @@ pub(crate) struct Inboxes {
     doubted: Mutex<Vec<(ZoneCopy, DomainName)>>,
     doubts: Notify,
     pub(super) samples: Samples,
+    pub(crate) watched: WatchedRecords,
 }
 
 /// The expected DNS answers that the reconciler has passed on for verifying one zone at one provider.
@@ -106,6 +108,7 @@ impl Inboxes {
         self.unwatched.lock().clear();
         self.doubted.lock().clear();
         self.samples.clear();
+        self.watched.clear();
     }
 
     /// Requests a reconcile round for a name, because someone may have changed it at the provider.
@@ -228,6 +231,9 @@ pub(super) fn expected<'a>(
         }
     }
     for expected in names.values_mut() {
+        if survey.caps.serving.may_pick {
+            expected.desired.allow_picking();
+        }
         expected.rename_lines(&survey.nested_lines);
     }
     names

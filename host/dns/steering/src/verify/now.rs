@@ -171,6 +171,10 @@ impl ZoneVerifier {
         scope: &Scope,
     ) -> Result<BTreeMap<DomainName, Expected>, SteeringError> {
         let all = self.composition(copy, scope).await?;
-        Ok(expected_of(all.names.into_iter(), &all.composed.desired))
+        let mut names = expected_of(all.names.into_iter(), &all.composed.desired);
+        if all.caps.serving.may_pick {
+            names.values_mut().for_each(|it| it.desired.allow_picking());
+        }
+        Ok(names)
     }
 }

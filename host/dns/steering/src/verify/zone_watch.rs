@@ -138,7 +138,7 @@ impl ZoneWatch {
             _ => {
                 let provider = parent.connections.connect(&held.name, binding)?;
                 let caps = provider.describe().await;
-                let settle = caps.map_err(|it| provider.failed("describe", it))?.settle;
+                let settle = caps.map_err(|it| provider.failed("describe", it))?.served_within();
                 self.binding = Some((binding.modified, settle, !provider.is_remote()));
                 self.start_over(now, soon);
                 (settle, !provider.is_remote())

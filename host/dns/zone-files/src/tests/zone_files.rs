@@ -123,6 +123,13 @@ fn an_edited_comment_keeps_the_proxy_or_is_refused() {
 }
 
 #[test]
+fn a_weight_in_a_file_of_cloudflare_is_no_comment() {
+    let (_, sets) =
+        read("a 300 A 192.0.2.1 ; weight 3\nb 300 A 192.0.2.2 ; cf_tags=cf-proxied:true");
+    assert_eq!(listed(&sets)[0], "a A: 300 192.0.2.1 (weight 3)");
+}
+
+#[test]
 fn route53s_weights_are_kept_and_its_other_routing_is_refused() {
     let (file, sets) = read(
         r#"$TTL 60

@@ -118,6 +118,30 @@ pub(crate) async fn run(
     )
 }
 
+/// Tries whether the providers of a zone that Portolan has begun to manage take its writes, and says why one does not.
+pub async fn doubt_about(steering: &Steering, zone: &ZoneName) -> Option<Message> {
+    for binding in
+        steering.store.copies(Stale).await.ok()?.of(zone).into_iter().filter_map(|it| it.binding)
+    {
+        if connect(steering, binding.as_str())
+            .await
+            .is_ok_and(|it| it.is_some_and(|it| !it.is_remote()))
+        {
+            continue;
+        }
+        let tried = run(steering, [binding.as_str(), zone.as_str(), zone.as_str()], Effort::Full);
+        let found = Box::pin(tried).await;
+        if found.state != Proof::Proven && found.age_ms.is_some() {
+            return Some(message!(
+                "site-zone-may-be-unwritable",
+                "failovers may be refused: {reason}",
+                reason = found.reason
+            ));
+        }
+    }
+    None
+}
+
 async fn connect(
     steering: &Steering,
     binding: &str,

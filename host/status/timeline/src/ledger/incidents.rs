@@ -1,9 +1,10 @@
 //! Groups failures into incidents.
 //!
-//! A failure joins an open incident at the same site or host in three cases. First, the whole site is down. Second, the
-//! failure and the incident began at about the same time. Third, the incident's failures have all ended, and its cause
-//! has the same category (such as database or site) as the new failure. A shard that refuses or has lost writes can
-//! also join an incident that involves its cluster. Both must have begun at about the same time.
+//! A failure joins an open incident at the same site or host in three cases. First, the whole site is down, or both are
+//! failures of its addresses or lines. Second, the failure and the incident began at about the same time. Third, the
+//! incident's failures have all ended, and its cause has the same category (such as database or site) as the new
+//! failure. A shard that refuses or has lost writes can also join an incident that involves its cluster. Both must have
+//! begun at about the same time.
 
 use std::collections::BTreeMap;
 
@@ -129,7 +130,9 @@ impl Ledger {
             let is_site_down = || case.is_of_whole_site() && self.open(*kind, subject).is_some();
             let is_ending =
                 still_wrong.is_empty() && EntryKind::of(*kind) == EntryKind::of(trouble.kind);
-            case.place == *place && (case.began_near(began_ms) || is_ending || is_site_down())
+            let has_spread = trouble.kind == TroubleKind::SiteDown && *kind == trouble.kind;
+            case.place == *place
+                && (case.began_near(began_ms) || is_ending || has_spread || is_site_down())
         };
         let has_cluster = |case: &&Case| {
             let is_of_shard =

@@ -12,7 +12,7 @@ use super::services::{Services, Victims};
 
 /// DNS providers take up to a minute or so to serve a change. A domain name that has not failed over after this many
 /// milliseconds counts as down.
-const MOVES_WITHIN_MS: u64 = 120_000;
+pub(super) const MOVES_WITHIN_MS: u64 = 120_000;
 /// The maximum number of names listed in a headline.
 const NAMED: usize = 3;
 
@@ -123,17 +123,23 @@ impl Situation<'_> {
 
     /// The headline for an incident while clients are not being served. `None` if they are.
     fn outage(&self, victims: &Victims) -> Option<Message> {
+        let is_watched =
+            |name: &str| self.service(name).is_some_and(|it| self.snapshot.is_watched(&it.zone));
         let (of_sites, of_databases): (Vec<_>, Vec<_>) =
             victims.stranded.iter().partition(|it| self.is_of_sites(it));
+        let (unmoved, of_sites): (Vec<_>, Vec<_>) =
+            of_sites.into_iter().partition(|it| is_watched(it));
         let mut unwritable = self.domains(of_databases.iter());
         unwritable.extend(
             BTreeSet::from_iter(self.subjects(ShardUnwritable).chain(self.subjects(ResourceDown)))
                 .iter()
                 .map(Message::verbatim),
         );
-        let (watched, sent): (Vec<_>, Vec<_>) = victims.moving.iter().partition(|it| {
-            self.service(&it.0).is_some_and(|it| self.snapshot.is_watched(&it.zone))
-        });
+        let (watched, sent): (Vec<_>, Vec<_>) =
+            victims.moving.iter().partition(|it| is_watched(&it.0));
+        let (refused, sent): (Vec<_>, Vec<_>) =
+            sent.into_iter().partition(|it| self.services.refusal(&it.0).is_some());
+        let refusal = refused.first().and_then(|it| self.services.refusal(&it.0));
         let stuck = sent.iter().filter(|it| it.1 + MOVES_WITHIN_MS <= self.now_ms);
         let no_server = match victims.is_total {
             true => message!("incident-no-server", "no healthy server"),
@@ -142,10 +148,18 @@ impl Situation<'_> {
         let all = [
             (self.domains(of_sites.iter()), no_server),
             (
-                self.domains(watched.iter().map(|it| &it.0)),
+                self.domains(watched.iter().map(|it| &it.0).chain(unmoved)),
                 message!(
                     "incident-only-watched",
                     "the server is dead, and Portolan only watches the zone"
+                ),
+            ),
+            (
+                self.domains(refused.iter().map(|it| &it.0)),
+                message!(
+                    "incident-provider-refuses",
+                    "the provider does not take the new record ({reason})",
+                    reason = refusal.cloned().unwrap_or_default()
                 ),
             ),
             (
@@ -164,7 +178,7 @@ impl Situation<'_> {
 
     /// The sites that serve a service now, if it has moved away from the site of the incident.
     fn refuge(&self, name: &str) -> Option<BTreeSet<&str>> {
-        let owners = self.snapshot.owners.get(name)?.document.each();
+        let owners = self.services.sites_of(name)?.each();
         let sites = BTreeSet::from_iter(owners.flat_map(|it| &it.2.sites).map(|it| it.as_str()));
         (!sites.is_empty() && !sites.iter().any(|it| it.eq_ignore_ascii_case(&self.case.place)))
             .then_some(sites)
@@ -197,7 +211,8 @@ impl Situation<'_> {
                 listed(&self.with_unnamed(moved)),
                 listed(&Vec::from_iter(sites.iter().map(Message::verbatim))),
             );
-            parts.push(match victims.moving.is_empty() {
+            let is_sent = !incident.service_names.iter().any(|it| self.services.is_undelivered(it));
+            parts.push(match is_sent && victims.moving.is_empty() {
                 true => message!("incident-moved", "{names} moved to {to}"),
                 false => message!("incident-began-to-move", "{names} began to move to {to}"),
             });

@@ -3,10 +3,13 @@
 //! one's TTL has expired.
 
 mod answers;
+mod deliveries;
 mod exposure;
 mod judge;
 mod takeover;
+mod watched;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -16,14 +19,15 @@ use portolan_lines::{Owners, Service, Target};
 use portolan_steering::{EventKind, Steering};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_timeline::{Condition, Ledger, StepKind, Subject, SubjectKind};
-use portolan_types::Trouble;
 use portolan_types::TroubleKind::WrongAnswer;
+use portolan_types::{Message, Trouble};
 
 use self::answers::Answers;
+use self::deliveries::{Decision, Deliveries};
 use self::exposure::{Exposure, Phase, Servers};
 use self::judge::{Cause, Judge};
+use self::watched::SitesByValue;
 use super::inheritance::FormerOwners;
-use super::moves::Moves;
 use super::shards::Stall;
 use super::sites::has_same_health;
 
@@ -45,7 +49,7 @@ pub(super) struct Findings<'a> {
 /// The DNS services that one incident affects: their name servers still answer with the address of a dead server.
 #[derive(Default)]
 pub(super) struct Victims {
-    /// The services that have no healthy server to move to.
+    /// The services that have no healthy server to move to, or whose zone Portolan only watches.
     pub(super) stranded: Vec<String>,
     /// Whether at least one service in `stranded` is down for all of its clients, not only for some.
     pub(super) is_total: bool,
@@ -64,6 +68,9 @@ pub(super) struct Services {
     pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
     answers: Answers,
+    deliveries: Deliveries,
+    /// The version of the watched zones' records that was last looked at.
+    found_version: u64,
     ordered_ms: u64,
     pub(super) victims: BTreeMap<u64, Victims>,
     /// For each domain name in a zone that Portolan watches but does not change, the number of its last incident.
@@ -112,6 +119,39 @@ impl Services {
         self.exposures.get(name).is_some_and(|it| it.is_healthy)
     }
 
+    /// The sites that a service's present answer leads to.
+    pub(super) fn sites_of(&self, name: &str) -> Option<&Owners> {
+        match &self.exposures.get(name)?.present.servers {
+            Servers::Sites(owners) => Some(owners),
+            _ => None,
+        }
+    }
+
+    /// Why the provider does not take a service's new records, if it has said so.
+    pub(super) fn refusal(&self, name: &str) -> Option<&Message> {
+        self.deliveries.refusals.get(name)
+    }
+
+    /// Whether a service's provider does not have the records of its last move yet.
+    pub(super) fn is_undelivered(&self, name: &str) -> bool {
+        self.deliveries.has(name)
+    }
+
+    /// Whether a move from or to a site is on its way to a provider.
+    pub(super) fn is_moving_at(&self, place: &str, now_ms: u64) -> bool {
+        self.deliveries.concerns(place, now_ms)
+    }
+
+    /// Learns which new records the providers have taken or refused. [`Self::look`] records that.
+    pub(super) async fn hear_providers(
+        &mut self,
+        steering: &Steering,
+        snapshot: &SteeringSnapshot,
+    ) {
+        let moving = self.victims.values().flat_map(|it| &it.moving).map(|it| it.0.clone());
+        self.deliveries.ask(steering, snapshot, moving.collect()).await;
+    }
+
     pub(super) fn look(
         &mut self,
         ledger: &mut Ledger,
@@ -125,16 +165,21 @@ impl Services {
             wrong.filter_map(|it| Some((it.subject.split(' ').next()?, it.since_ms?))),
         );
         let is_answered = self.take_answers(ledger, snapshot);
-        let is_same = before.as_ref().is_some_and(|it| it.has_same_decisions(snapshot));
+        self.deliveries.record(ledger, snapshot);
+        let found_version = std::mem::replace(&mut self.found_version, steering.found_version());
+        let is_same = found_version == self.found_version
+            && before.as_ref().is_some_and(|it| {
+                it.has_same_decisions(snapshot) && it.watched.ptr_eq(&snapshot.watched)
+            });
         if is_same && found.stalls.is_empty() && wrong.is_empty() && !is_answered {
             return;
         }
-        let is_ordered = |it: &Arc<SteeringSnapshot>| {
+        let is_edited = |it: &Arc<SteeringSnapshot>| {
             !(it.sites.ptr_eq(&snapshot.sites)
                 && it.services.ptr_eq(&snapshot.services)
                 && it.evacuation.ptr_eq(&snapshot.evacuation))
         };
-        if before.as_ref().is_some_and(is_ordered) {
+        if before.as_ref().is_some_and(is_edited) {
             self.ordered_ms = now_ms;
         }
 
@@ -144,9 +189,14 @@ impl Services {
         let unchanged = before
             .as_ref()
             .filter(|it| has_same_health(it, snapshot) && wrong.is_empty())
+            .filter(|it| {
+                found_version == self.found_version && it.watched.ptr_eq(&snapshot.watched)
+            })
             .map(|it| it.revision);
-        let (mut moves, inherited, former_owners) =
-            (Moves::default(), self.inherited.take(), std::mem::take(&mut self.former_owners));
+        let (inherited, former_owners) =
+            (self.inherited.take(), std::mem::take(&mut self.former_owners));
+        let is_ordered = now_ms < self.ordered_ms + ORDERED_MS || snapshot.evacuated().is_some();
+        let sites_by_value = LazyCell::new(|| SitesByValue::of(snapshot));
         let earlier = before.as_ref().or(inherited.as_ref()).unwrap_or(snapshot);
         for (name, stored) in &snapshot.services {
             let (service, owners) = (&stored.document, snapshot.owners.get(name));
@@ -156,9 +206,13 @@ impl Services {
             if unchanged.is_some_and(|seen| revision <= seen) && !is_due {
                 continue;
             }
-            let (replaced, is_watched) =
-                (Phase::Replaced(revision, now_ms), snapshot.is_watched(&service.zone));
+            let replaced = Phase::Replaced(revision, now_ms);
+            let is_watched =
+                snapshot.is_watched(&service.zone) && matches!(service.target, Target::Sites(_));
             let exposure = self.exposures.entry(name.clone()).or_insert_with(|| {
+                if is_watched {
+                    return Exposure::new(Servers::Sites(Owners::default()));
+                }
                 takeover::exposure(
                     ledger,
                     &mut judge,
@@ -167,17 +221,28 @@ impl Services {
                     (replaced, found.stalls),
                 )
             });
-            if let Some((was, is)) = earlier
-                .owners
-                .get(name)
-                .zip(owners)
-                .filter(|(was, is)| was.modified != is.modified && !is_watched)
+            if !is_watched {
+                let both = earlier.owners.get(name).zip(owners);
+                if let Some((was, is)) = both.filter(|(was, is)| was.modified != is.modified) {
+                    let (before, after) = (was.document.clone(), is.document.clone());
+                    let (revision, noticed_ms) = (is.modified, now_ms);
+                    self.deliveries
+                        .add(service, Decision { before, after, revision, noticed_ms, is_ordered });
+                }
+                exposure.lead_to(servers_of(service, snapshot), replaced, now_ms);
+            } else if let Some(found) =
+                service.domain().ok().and_then(|it| steering.found_at(&service.zone, &it))
             {
-                moves.add(service, &was.document, &is.document);
+                exposure.lead_to(
+                    Servers::Sites(sites_by_value.owners(service, &found)),
+                    replaced,
+                    now_ms,
+                );
+                exposure.expire(ledger, revision, None, now_ms + ttl_ms(service, snapshot));
             }
-            exposure.lead_to(servers_of(service, snapshot), replaced, is_watched, now_ms);
-            let wrong_ms =
-                (!wrong.is_empty()).then(|| wrong.get(service.domain().ok()?.as_str())).flatten();
+            let wrong_ms = (!wrong.is_empty() && !is_watched)
+                .then(|| wrong.get(service.domain().ok()?.as_str()))
+                .flatten();
             // If the name servers give a wrong answer only because they have not caught up with a known change, do not
             // count a new outage.
             if let Some(since_ms) = wrong_ms.filter(|_| !exposure.awaits_name_servers()) {
@@ -190,7 +255,8 @@ impl Services {
             exposure.record(ledger, &subject(name), passing_ms, |ledger, servers| {
                 judge.servers(ledger, service, servers)
             });
-            if exposure.former.iter().any(|it| it.phase == replaced) {
+            let is_sent = self.deliveries.has(name) && revision > earlier.revision;
+            if is_sent || exposure.former.iter().any(|it| it.phase == replaced) {
                 self.answers.add(service, revision);
             }
         }
@@ -198,10 +264,6 @@ impl Services {
             ledger.retain(SubjectKind::Service, "", |name| snapshot.services.contains_key(name));
             self.exposures.retain(|name, _| snapshot.services.contains_key(name));
         }
-        moves.record(
-            ledger,
-            now_ms < self.ordered_ms + ORDERED_MS || snapshot.evacuated().is_some(),
-        );
         self.answers.ask(steering);
         self.count(ledger);
         self.note_watched(snapshot);
@@ -244,15 +306,8 @@ impl Services {
                 continue;
             };
             let expired_ms = at_ms + ttl_ms(&service.document, snapshot);
-            for answer in &mut exposure.former {
-                if matches!(answer.phase, Phase::Replaced(it, _) if it <= *revision) {
-                    answer.phase = Phase::Expiring(expired_ms);
-                    exposure.is_changed |= answer.cause.is_some();
-                    if let Some(incident) = answer.cause.as_ref().and_then(|it| it.incident) {
-                        ledger.note_answered(incident, is_confirmed.then_some(*at_ms), expired_ms);
-                    }
-                }
-            }
+            exposure.expire(ledger, *revision, is_confirmed.then_some(*at_ms), expired_ms);
+            self.deliveries.confirm(name, *revision);
         }
         !taken.is_empty()
     }

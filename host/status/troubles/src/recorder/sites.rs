@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_lines::{Health, HealthView as _, Intent, Service};
+use portolan_lines::{Health, HealthView as _, Intent, Service, Site};
 use portolan_steering::Steering;
 use portolan_steering::monitor::site_outages;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
@@ -52,13 +52,22 @@ impl Sites {
         let present = BTreeSet::from_iter(outages.iter().map(|it| (it.kind, it.subject.as_str())));
         for outage in &outages {
             if ledger.open(outage.kind, &outage.subject).is_none()
-                && let Some((fault, brief)) = fault(steering, &view, outage)
+                && let Some((mut fault, brief)) = fault(steering, &view, outage)
             {
+                if let Some(place) = fellow_place(ledger, &view, &present, outage) {
+                    fault.place = place;
+                }
                 ledger.begin_as(fault, brief);
             }
         }
         let open = [SiteDown, ServiceDown].into_iter().flat_map(|kind| ledger.open_of(kind, ""));
-        let over = open.filter(|it| !present.contains(&(it.kind, it.subject.as_str())));
+        // An address is no longer listed once its whole site is down, and has not recovered for that.
+        let is_covered = |it: &OpenTrouble| {
+            it.kind == SiteDown
+                && present.contains(&(SiteDown, failing(snapshot, it.kind, &it.subject).0))
+        };
+        let over =
+            open.filter(|it| !present.contains(&(it.kind, it.subject.as_str())) && !is_covered(it));
         let mut passing = BTreeMap::<String, u64>::new();
         for OpenTrouble { kind, subject, since_ms, .. } in Vec::from_iter(over.cloned()) {
             let (code, service) = failing(snapshot, kind, &subject);
@@ -108,6 +117,39 @@ impl Sites {
         });
         passing.into_values().max()
     }
+}
+
+/// The place of an incident that nobody has been told of yet, if `outage` and that incident together leave a service without
+/// any site. They are one outage then.
+fn fellow_place(
+    ledger: &Ledger,
+    view: &SnapshotHealth<'_>,
+    present: &BTreeSet<(TroubleKind, &str)>,
+    outage: &Trouble,
+) -> Option<String> {
+    let snapshot = view.snapshot;
+    let (code, only) = failing(snapshot, outage.kind, &outage.subject);
+    let (own, began_ms) = (snapshot.site(code)?, outage.since_ms.unwrap_or(view.now_ms));
+    let untold = ledger
+        .cases()
+        .filter(|it| it.is_open() && it.announcements == 0 && it.began_near(began_ms));
+    let others = Vec::from_iter(untold.filter_map(|it| Some((it, snapshot.site(&it.place)?))));
+    if others.is_empty() || others.iter().any(|it| it.1.code == own.code) {
+        return None;
+    }
+    let is_down = |service: &Service, site: &Site| {
+        present.contains(&(SiteDown, site.code.as_str()))
+            || present
+                .contains(&(ServiceDown, format!("{} at {}", service.name, site.code).as_str()))
+    };
+    let all = snapshot.services.values().map(|it| &it.document).take_while(|_| only.is_none());
+    only.into_iter().chain(all).filter(|it| it.runs_at(&own.code)).find_map(|service| {
+        let (case, _) = others.iter().find(|it| service.runs_at(&it.1.code))?;
+        let mut sites = snapshot.sites.values().map(|it| &it.document);
+        sites
+            .all(|it| !service.runs_at(&it.code) || is_down(service, it))
+            .then(|| case.place.clone())
+    })
 }
 
 /// Parses the site code and the service from the subject of a reported outage. The subject is `sh`, `sh 192.0.2.1`,

@@ -9,7 +9,7 @@ use portolan_dns::single_records::{
 };
 use portolan_dns::{
     AttributeSchemas, Details, DnsProvider, DomainName, InvalidValue, LineCode, ProviderError,
-    RecordKey, RecordType, RecordValue, SetId, ZoneName,
+    RecordKey, RecordType, RecordValue, Serving, SetId, ZoneName,
 };
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::records::{Attribute, DnsRecord, Facts, RecordsPlugin};
@@ -25,22 +25,29 @@ pub(super) fn connect(
     plugin: &Plugin,
     grants: &Arc<Grants>,
     attributes: &AttributeSchemas,
+    serving: Serving,
 ) -> Option<Arc<dyn DnsProvider>> {
     Some(Arc::new(RecordSets::new(PluginRecords {
         plugin: plugin.records(grants)?,
         attributes: attributes.clone(),
+        serving,
     })))
 }
 
 struct PluginRecords {
     plugin: RecordsPlugin,
     attributes: AttributeSchemas,
+    serving: Serving,
 }
 
 #[async_trait]
 impl RecordService for PluginRecords {
     fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Self> {
-        Some(Self { plugin: self.plugin.charged_to(account), attributes: self.attributes.clone() })
+        Some(Self {
+            plugin: self.plugin.charged_to(account),
+            attributes: self.attributes.clone(),
+            serving: self.serving,
+        })
     }
 
     async fn describe(&self) -> Result<Description, ProviderError> {
@@ -67,6 +74,7 @@ impl RecordService for PluginRecords {
             lines: parse_all(&service.lines, LineCode::parse)?,
             needs_default_line: service.needs_default_line,
             settle: Duration::from_millis(service.settle_ms.into()),
+            serving: self.serving,
             plain_txt: service.plain_txt,
             can_pause: service.can_pause,
             attributes: self.attributes.clone(),

@@ -125,9 +125,11 @@ impl Round<'_> {
             self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
             memory.what_if = what_if;
+            self.reconciler.inboxes.watched.record(scope, &survey);
             SortedChanges::default()
         } else {
             memory.what_if = WhatIf::default();
+            self.reconciler.inboxes.watched.forget(self.copy);
             memory.sort(scope, &survey.plan, now, self.ends_outage())
         };
         let planned = survey.plan.changes().map(|action| action.key.clone());

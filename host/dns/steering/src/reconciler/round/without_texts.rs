@@ -1,8 +1,8 @@
 //! Retries changes that a vendor has rejected, without their comments and tags. Pure.
 //!
-//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. A rejected comment
-//! or tag must not block a failover. So comments and tags are retried later on their own, and their rejection is
-//! reported as a problem of the zone.
+//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, and a key may lack the right to
+//! change remarks. A rejected comment or tag must not block a failover. So comments and tags are retried later on their
+//! own, and their rejection is reported as a problem of the zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub(super) fn take(
     omission: Omission,
     requested: &BTreeMap<RecordKey, Attributes>,
 ) -> Vec<Action> {
-    use ProviderError::{Denied, Invalid, Quota, Unsupported};
+    use ProviderError::{Auth, Denied, Invalid, Quota, Unsupported};
     let plain = |action: &Action| {
         let after = action.after.as_ref().filter(|_| !action.changes_only_texts())?;
         Some(Action {
@@ -25,7 +25,7 @@ pub(super) fn take(
         })
     };
     let suspects = results.iter().filter(|(action, result)| {
-        matches!(result, Err(Denied(_) | Invalid(_) | Quota(_) | Unsupported(_)))
+        matches!(result, Err(Auth(_) | Denied(_) | Invalid(_) | Quota(_) | Unsupported(_)))
             && plain(action).is_some()
     });
     let names = BTreeSet::from_iter(suspects.map(|(action, _)| action.key.name.clone()));

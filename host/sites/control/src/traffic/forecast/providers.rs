@@ -21,6 +21,7 @@ use portolan_types::{MemberId, Message, ToMessage as _, message};
 use super::outcome::{MoveKind, Outcome};
 use super::settled_zones::SettledZones;
 use crate::listeners;
+use crate::progress::millis;
 use crate::traffic::sites::PlaceValues;
 
 const DNS_PORT: u16 = 53;
@@ -121,7 +122,10 @@ impl<'a> Providers<'a> {
                 if let Some(binding) = &active.binding {
                     let measured =
                         store.load::<ProviderDelay>(&keys::delay(binding), Stale).await?;
-                    provider_ms = provider_ms.max(measured.map(|it| it.document.delay_ms));
+                    let caps = self.connected.get(binding).and_then(|it| it.as_ref().ok());
+                    let stated = caps.map(|it| millis(it.1.serving.lag)).filter(|it| *it > 0);
+                    provider_ms =
+                        provider_ms.max(measured.map(|it| it.document.delay_ms)).max(stated);
                 }
             }
             all.push(LineMove {

@@ -32,7 +32,7 @@ pub(super) enum Servers {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// The current answer, which Portolan wants clients to get.
+    /// The current answer: the one that Portolan wants clients to get, or that it has found in a watched zone.
     Present,
     /// Portolan has replaced this DNS answer with a newer one, but name servers may still serve the old one. Holds the
     /// store revision and the time of that decision.
@@ -92,21 +92,14 @@ impl Exposure {
     }
 
     /// Notes that the service's DNS records should now point to `servers`. The old answer is remembered for as long as
-    /// clients may still get it. If Portolan only watches the zone, no records change, so clients keep getting the old
-    /// answer.
-    pub(super) fn lead_to(
-        &mut self,
-        servers: Servers,
-        replaced: Phase,
-        is_watched: bool,
-        now_ms: u64,
-    ) {
+    /// clients may still get it.
+    pub(super) fn lead_to(&mut self, servers: Servers, replaced: Phase, now_ms: u64) {
         let stays = match (&self.present.servers, &servers) {
             (Servers::Sites(was), Servers::Sites(is)) => is_kept(was, is),
             (Servers::Sites(_), _) => false,
             _ => true,
         };
-        if stays || is_watched && self.awaits_name_servers() {
+        if stays {
             self.present.servers = servers;
         } else {
             let former =
@@ -124,6 +117,26 @@ impl Exposure {
                 .map(|it| it.from_ms)
                 .fold(former.from_ms, u64::min);
             self.former.push(Answer { phase: replaced, from_ms, ..former });
+        }
+    }
+
+    /// Notes that the name servers no longer give the answers that were replaced up to `revision`. `answered_ms` is when a
+    /// query has shown that.
+    pub(super) fn expire(
+        &mut self,
+        ledger: &mut Ledger,
+        revision: Revision,
+        answered_ms: Option<u64>,
+        expired_ms: u64,
+    ) {
+        for answer in &mut self.former {
+            if matches!(answer.phase, Phase::Replaced(it, _) if it <= revision) {
+                answer.phase = Phase::Expiring(expired_ms);
+                self.is_changed |= answer.cause.is_some();
+                if let Some(incident) = answer.cause.as_ref().and_then(|it| it.incident) {
+                    ledger.note_answered(incident, answered_ms, expired_ms);
+                }
+            }
         }
     }
 
