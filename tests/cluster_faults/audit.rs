@@ -7,7 +7,7 @@ use portolan_tests::{CLUSTER, eventually, master_named_by};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::oracle::{Exposure, Findings, Verdict, counts, judge};
+use crate::oracle::{Exposure, Findings, Remains, Verdict, counts, judge};
 use crate::testbed::{Shard, Testbed};
 use crate::writers::{Ack, WriteId, redirection};
 
@@ -37,6 +37,16 @@ impl Audit {
         exposure: Option<&Exposure>,
     ) -> Verdict {
         testbed.writers.hurry(&[]);
+        if let Some(Exposure { remains: Remains::NoReplica, struck_ms, .. }) = exposure {
+            // A shard that restarts as a whole misses no probe. It looks whole while the leader still waits for a command
+            // to one of its replicas, which may take seconds, and has not judged the master yet.
+            eventually("the leader has noticed the restart", async || {
+                testbed.fetch_events().await?;
+                let is_noticed = testbed.events.iter().any(|it| it.at_ms >= *struck_ms);
+                is_noticed.then_some(()).ok_or_else(|| "no event has followed it".to_owned())
+            })
+            .await;
+        }
         self.await_whole(testbed).await;
         testbed.writers.write_for(Duration::ZERO).await;
         if let Some(values) = testbed.values.take() {

@@ -11,6 +11,10 @@ use portolan_timeline::{Condition, Fault, Ledger, OpenTrouble, Subject, SubjectK
 use portolan_types::TroubleKind::{ServiceDown, SiteDown};
 use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
+/// With more new incidents than this, a failure is not matched with those of other sites. Each attempt is a pass over all
+/// services, and thousands of sites may fail at once.
+const MOST_FELLOWS: usize = 16;
+
 #[derive(Default)]
 pub(super) struct Sites {
     seen: Option<Arc<SteeringSnapshot>>,
@@ -133,8 +137,9 @@ fn fellow_place(
     let untold = ledger
         .cases()
         .filter(|it| it.is_open() && it.announcements == 0 && it.began_near(began_ms));
-    let others = Vec::from_iter(untold.filter_map(|it| Some((it, snapshot.site(&it.place)?))));
-    if others.is_empty() || others.iter().any(|it| it.1.code == own.code) {
+    let others = untold.filter_map(|it| Some((it, snapshot.site(&it.place)?)));
+    let others = Vec::from_iter(others.take(MOST_FELLOWS + 1));
+    if !(1..=MOST_FELLOWS).contains(&others.len()) || others.iter().any(|it| it.1.code == own.code) {
         return None;
     }
     let is_down = |service: &Service, site: &Site| {

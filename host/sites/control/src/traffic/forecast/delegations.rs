@@ -21,7 +21,7 @@ use super::fixed_names::FixedNames;
 use super::records::is_own;
 
 /// The most zones that one forecast looks up, and how long a full one waits for them.
-const LOOKED_UP: (usize, Duration) = (64, Duration::from_secs(8));
+const LOOKED_UP: (usize, Duration) = (64, Duration::from_secs(5));
 /// How long continuous checks reuse a lookup.
 const REUSED: Duration = Duration::from_secs(600);
 
