@@ -139,7 +139,8 @@ fn fellow_place(
         .filter(|it| it.is_open() && it.announcements == 0 && it.began_near(began_ms));
     let others = untold.filter_map(|it| Some((it, snapshot.site(&it.place)?)));
     let others = Vec::from_iter(others.take(MOST_FELLOWS + 1));
-    if !(1..=MOST_FELLOWS).contains(&others.len()) || others.iter().any(|it| it.1.code == own.code) {
+    if !(1..=MOST_FELLOWS).contains(&others.len()) || others.iter().any(|it| it.1.code == own.code)
+    {
         return None;
     }
     let is_down = |service: &Service, site: &Site| {
