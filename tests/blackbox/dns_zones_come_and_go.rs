@@ -79,7 +79,7 @@ async fn a_zone_without_a_provider_is_served_and_reported_until_it_is_removed() 
 
     let gone = delete(&client, "/api/v1/dns/providers/here?force=true").await;
     assert!((200..300).contains(&gone.status), "{}", gone.body);
-    let remedy = Remedy::of(ZoneAbandoned, &cluster.members[0], "delete").await;
+    let remedy = Remedy::of(ZoneAbandoned, &cluster.members[0], "dns zone delete").await;
     assert_eq!(dig(server, NAME, "A"), ["192.0.2.1"]);
     let address = cluster.members[0].address();
     let note = ran("export", &[("PORTOLAN_SERVER", &address)]).await.stderr;

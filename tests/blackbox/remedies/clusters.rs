@@ -1,7 +1,10 @@
 //! The remedies of clusters that differ by engine and mode, and a backup that is older than a failover.
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, Setup, master_named_by, needs_kvrocks};
+use portolan_tests::{
+    Flavour, RedisOptions, RedisServer, Setup, eventually, master_named_by, needs_kvrocks,
+};
 use portolan_types::TroubleKind::VersionConflict;
+use serde_json::json;
 
 use super::Remedy;
 use crate::backup::{back_up, restored};
@@ -93,6 +96,80 @@ async fn a_restored_group_does_not_name_a_master_that_was_replaced_while_it_was_
     scene.is_master(0, 1).await;
     scene.nodes[0].restart().await;
     serves_from(&mut scene, 1).await;
+}
+
+#[tokio::test]
+async fn a_restored_group_leaves_alone_a_replica_that_has_left_since_its_backup() {
+    let mut scene = settled(Scene::replica_set(&redis(), 2).await).await;
+    let mut left = None;
+    restore_after(&mut scene, async |scene| {
+        let id = scene.shown(1).await["id"].take();
+        portolan(&scene.group, &format!("node delete ns/c 0 {}", id.as_str().unwrap())).await;
+        let reused = left.insert(scene.nodes.remove(1));
+        eventually("the removed replica takes writes of its own", async || {
+            reused
+                .call(&["SET", "theirs", "1"])
+                .await
+                .error()
+                .map_or(Ok(()), |it| Err(it.to_owned()))
+        })
+        .await;
+    })
+    .await;
+    scene
+        .until("the node is dropped", async || {
+            let story = scene.story().await;
+            story.contains("has left the cluster since the backup").then_some(()).ok_or(story)
+        })
+        .await;
+    scene.probed().await;
+    scene.write(20).await;
+    let left = left.unwrap();
+    assert_eq!(left.follows().await, None);
+    assert_eq!(left.call(&["GET", "theirs"]).await.text(), "1");
+}
+
+#[tokio::test]
+async fn a_restored_group_follows_a_shard_and_slots_that_are_newer_than_its_backup() {
+    let options = RedisOptions::new(Flavour::Redis7);
+    let mut scene = Scene::new(&options, 2, 1).await;
+    restore_after(&mut scene, async |scene| {
+        let added = RedisServer::start(options.clone()).await;
+        portolan(&scene.group, &format!("shard add ns/c {}", added.addr())).await;
+        scene.nodes.push(added);
+        portolan(&scene.group, "migrate ns/c 0-999 --to 2 --wait").await;
+    })
+    .await;
+    scene
+        .until("the third shard has its slots", async || {
+            let slots = scene.view().await["shards"][2]["slot_ranges"].to_string();
+            (slots == r#"["0-999"]"#).then_some(()).ok_or(slots)
+        })
+        .await;
+    scene.is_calm().await;
+
+    // The group's own changes are not mistaken for an old topology.
+    let replica = RedisServer::start(options.clone()).await;
+    portolan(&scene.group, &format!("node add ns/c 2 {}", replica.addr())).await;
+    scene.nodes.push(replica);
+    portolan(&scene.group, "migrate ns/c 1000-1999 --to 2 --wait").await;
+    scene.is_copy(3, 2).await;
+    assert_eq!(scene.view().await["shards"][2]["slot_ranges"], json!(["0-1999"]));
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_node_that_somebody_has_added_to_a_redis_cluster_is_adopted() {
+    let options = RedisOptions::new(Flavour::Redis7);
+    let mut scene = Scene::new(&options, 1, 2).await;
+    let added = RedisServer::start(options).await;
+    let addr = added.addr();
+    let (host, port) = addr.rsplit_once(':').unwrap();
+    assert_eq!(scene.nodes[0].call(&["CLUSTER", "MEET", host, port]).await.error(), None);
+    Remedy::of(VersionConflict, &scene.group.members[0], "--adopt").await.works().await;
+    scene.nodes.push(added);
+    assert_eq!(scene.shown(2).await["role"], "master");
+    scene.write(20).await;
 }
 
 /// A copy of the group fails the cluster over while the group itself is stopped.

@@ -113,7 +113,7 @@ async fn a_new_password_is_trouble_until_it_is_recorded() {
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "new\n").unwrap();
-    let remedy = Remedy::of(FailoverBlocked, &scene.group.members[0], "set-password").await;
+    let remedy = Remedy::of(FailoverBlocked, &scene.group.members[0], "cluster set-password").await;
     remedy.with("FILE", file.path().to_str().unwrap()).works().await;
     scene.is_calm().await;
 }

@@ -88,7 +88,7 @@ impl ReplicaSet {
             epoch: cluster.version,
             down_after_ms: interval_ms.saturating_mul(probes.into()),
             is_handing_over: shard.is_handing_over() || shard.nodes.iter().any(Node::is_appointed),
-            is_outdated: master.version_ahead > Some(cluster.version),
+            is_outdated: master.is_ahead_of(cluster.version),
             master: Instance::new(master, true),
             replicas: replicas
                 .map(|node| Instance::new(node, node.serves_reads() || node.is_appointed()))

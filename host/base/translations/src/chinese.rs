@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 use fluent_bundle::concurrent::FluentBundle;
 use fluent_bundle::{FluentArgs, FluentResource};
 use portolan_types::Message;
-use portolan_types::messages::{ADDENDUM, Argument, Meaning, PLACEHOLDERS, SEQUENCE, WORD};
+use portolan_types::messages::{
+    ADDENDUM, Argument, Meaning, PLACEHOLDERS, SEQUENCE, WORD, fill_commands,
+};
 
 pub(super) const FILES: [&str; 9] = [
     include_str!("../zh/api.ftl"),
@@ -66,7 +68,7 @@ fn sentence(meaning: &Meaning) -> Option<String> {
     }
     if let Some(Argument::List(pairs)) = meaning.args.get(PLACEHOLDERS) {
         for [placeholder, value] in pairs.as_chunks().0 {
-            text = text.replace(&argument(placeholder)?, &argument(value)?);
+            text = fill_commands(&text, &argument(placeholder)?, &argument(value)?);
         }
     }
     Some(text)

@@ -152,6 +152,8 @@ fn a_command_is_completed_and_an_addendum_is_kept_in_both_languages() {
         assert!(text.contains("`portolan cluster set a/b --mode manage`"), "{text}");
     }
     assert_eq!(outer.id(), Some("status-cluster"));
+    let said = Message::verbatim("ERR no SHARD in `SHARD`, see `portolan node list SHARDS`");
+    assert_eq!(said.clone().filled(&[("SHARD", &0)]), said);
 
     let addendum = Message::verbatim("groups: none");
     let refusal = message!("sign-in-no-role", "{name} has no role. {addendum}", name = "ann");

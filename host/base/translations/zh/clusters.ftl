@@ -598,3 +598,4 @@ node-slots-of-master-unknown = 它尚未得知其主节点拥有槽 { $slots }�
 backup-skipped = 已跳过，因为{ $reason }；请扩容磁盘，或在 `backup.directory` 中指定另一块磁盘
 cluster-failover-taken-back = { $addr } 应答太迟，其故障转移已被撤回
 status-stranger-may-get-writes = 已宕机：{ $reason }。客户端可能正在向那台服务器写入
+cluster-node-left-since-backup = {$addr} 在备份之后已离开集群，不会被改动；如果它属于这里，请重新添加

@@ -32,6 +32,19 @@ pub const ADDENDUM: &str = "addendum";
 /// The argument that [`Message::filled`] adds: a list of placeholders, each followed by its value.
 pub const PLACEHOLDERS: &str = "placeholders";
 
+/// Replaces a placeholder where it is a whole word of a `portolan` command in backquotes. The rest of the text may
+/// quote a server or a user, and stays as it is.
+pub fn fill_commands(text: &str, placeholder: &str, value: &str) -> String {
+    let parts = text.split('`').map(|part| match part.starts_with("portolan ") {
+        true => {
+            let words = part.split(' ').map(|word| if word == placeholder { value } else { word });
+            Vec::from_iter(words).join(" ")
+        }
+        false => part.to_owned(),
+    });
+    Vec::from_iter(parts).join("`")
+}
+
 /// A translatable sentence, or a part of one. It is compared, ordered and printed as its English text. Cloning is
 /// cheap.
 #[derive(Clone, Default)]
@@ -135,7 +148,7 @@ impl Message {
     pub fn filled(self, values: &[(&str, &dyn Display)]) -> Self {
         let (mut text, mut pairs) = (self.to_string(), Vec::new());
         for (placeholder, value) in values.iter().filter(|it| self.contains(it.0)) {
-            text = text.replace(placeholder, &value.to_string());
+            text = fill_commands(&text, placeholder, &value.to_string());
             pairs.extend([(*placeholder).to_owned(), value.to_string()].map(Argument::Text));
         }
         if pairs.is_empty() {

@@ -170,15 +170,18 @@ impl Controller {
         worker: &Worker,
     ) {
         let Shards { store, nodes, .. } = &*self.shards;
+        let track = || Box::pin(tracking::run(&self.shards, cluster_ref, worker.part("tracking")));
+        let mut tracking = None;
         while let Ok(Some(set)) = store.here(cluster_ref).await
             && !set.document.mode.is_sharded()
         {
+            let is_restored = set.document.is_restored;
+            drop(set);
             let pause = async {
-                if !set.document.is_restored {
-                    drop(set);
-                    return sleep(LOOK_FOR_SLOTS).await;
+                match is_restored {
+                    true => drop(timeout(LOOK_FOR_SLOTS, tracking.get_or_insert_with(track)).await),
+                    false => sleep(LOOK_FOR_SLOTS).await,
                 }
-                tracking::catch_up(&self.shards, cluster_ref, &set.document).await;
             };
             if ended.run_until_cancelled(pause).await.is_none() {
                 return;
@@ -188,7 +191,7 @@ impl Controller {
         let migrations = Box::pin(migrator.run(ended, worker.part("migrations")));
         let balance =
             Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
-        let tracking = Box::pin(tracking::run(&self.shards, cluster_ref, worker.part("tracking")));
+        let tracking = tracking.unwrap_or_else(track);
         let plans = Box::pin(plans::run(&self.shards, cluster_ref, ended, worker.part("plans")));
         let clients = Box::pin(nodes.free_forgotten_clients(cluster_ref));
         let others = ended.run_until_cancelled(async { tokio::join!(tracking, clients) });

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::{Restoration, Space};
-use portolan_engine::{ClusterState, NodeId, Role};
+use portolan_engine::{ClusterState, NodeId, Role, Topology};
 use portolan_types::mode::Mode;
 use portolan_types::{Message, message};
 
 use crate::keys;
-use crate::model::Cluster;
+use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
 
@@ -32,11 +32,29 @@ pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
 }
 
 impl Cluster {
-    /// Whether the stored topology is taken from the nodes: the cluster is watched, or its backup is older than what they
-    /// were last told.
+    /// Whether the stored topology is taken from the nodes: the cluster is watched, or its backup may be older than what
+    /// they were last told. Nodes that gossip have no version that would show it.
     pub(crate) fn follows_nodes(&self) -> bool {
-        let is_outdated = self.nodes().any(|(_, node)| node.version_ahead > Some(self.version));
-        self.is_watched || self.is_restored && is_outdated
+        let is_outdated = || self.nodes().any(|(_, node)| node.is_ahead_of(self.version));
+        self.is_watched || self.is_restored && (self.uses_gossip() || is_outdated())
+    }
+
+    /// Whether gossiping nodes may report other shards only because a change of this group has not reached them yet.
+    pub(crate) fn may_be_ahead_of(&self, reported: &Topology) -> bool {
+        let listed = |id: &NodeId| reported.members.iter().find(|it| it.id == *id);
+        let is_changing = |shard: &Shard| {
+            let master = shard.master().map(|it| &it.id);
+            let is_in_place = |node: &Node| {
+                listed(&node.id).is_some_and(|it| it.master.as_ref().or(Some(&it.id)) == master)
+            };
+            let is_established =
+                |node: &Node| !shard.slots.is_empty() && node.has_synced && !node.needs_resync;
+            shard.is_switching
+                || shard.is_handing_over()
+                || shard.nodes.iter().any(|it| !is_established(it) && !is_in_place(it))
+        };
+        let mut removed = self.removed.iter().chain(self.leaving.iter().map(|it| &it.id));
+        self.shards.iter().any(is_changing) || removed.any(|id| listed(id).is_some())
     }
 
     /// Returns a watch-only copy of a cluster that was restored from a backup, with its pending failovers and node

@@ -159,8 +159,12 @@ impl Lookout {
             };
             let mut stall = known.unwrap_or_else(|| failure(master, reason));
             let limit_ms = if stall.since_ms.is_some() { REFUSES_MS } else { NEVER_TOOK_MS };
-            let has_lasted =
-                seen.is_ok() && portolan_types::age_ms(stall.seen_ms, times.now_ms) >= limit_ms;
+            if stall.seen_ms > times.now_ms {
+                // The clock was set back, so nobody knows how long the stall has lasted.
+                (stall.seen_ms, stall.since_ms) =
+                    (times.now_ms, stall.since_ms.map(|_| times.now_ms));
+            }
+            let has_lasted = seen.is_ok() && times.now_ms - stall.seen_ms >= limit_ms;
             stall.is_confirmed |= is_down(master) || is_replaced || has_lasted;
             Some(stall)
         });
@@ -244,6 +248,17 @@ mod tests {
         });
         lookout.look((cluster, cluster), &seen, (0, 0));
         lookout.shards[0].stall.as_ref().is_some_and(|it| it.is_confirmed)
+    }
+
+    #[test]
+    fn a_stall_is_dated_anew_after_the_clock_was_set_back() {
+        let (mut lookout, cluster) = (Lookout::default(), cluster(1, 1));
+        let seen = [Ok(Probe::new(ClusterState::At(cluster.version), Role::Slave, 1))];
+        let confirmed = [3_600_000, 1_000, 1_000 + NEVER_TOOK_MS].map(|now_ms| {
+            lookout.look((&cluster, &cluster), &seen, (now_ms, now_ms));
+            lookout.shards[0].stall.as_ref().unwrap().is_confirmed
+        });
+        assert_eq!(confirmed, [false, false, true]);
     }
 
     #[test]

@@ -129,6 +129,10 @@ pub struct ResourceState {
     /// since 1970. Set only once all members support feature level 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
+    /// While no instance is active, the standbys that no other is ahead of. Their `lag` is not known, because the lost
+    /// instance may have written more. Set only once all members support feature level 5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub furthest: Vec<String>,
     /// The instance to which the site resource moves back when its evacuated site returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
@@ -232,9 +236,10 @@ impl ResourceState {
     pub fn standbys(&self) -> Vec<&Instance> {
         let mut all =
             Vec::from_iter(self.instances.iter().filter(|it| it.role == InstanceRole::Standby));
-        // Without an active instance, only those that lack something for certain have a lag.
-        let unknown = if self.claimants().next().is_some() { u64::MAX } else { 0 };
-        all.sort_by_key(|it| (!it.is_healthy, it.lag.unwrap_or(unknown)));
+        let lag = |it: &Instance| {
+            if self.furthest.contains(&it.name) { 0 } else { it.lag.unwrap_or(u64::MAX) }
+        };
+        all.sort_by_key(|it| (!it.is_healthy, lag(it)));
         all
     }
 
@@ -253,9 +258,12 @@ impl ResourceState {
             Ok(instances) => after.instances = instances,
             Err(error) => return Self { error: Some(error), ..after },
         }
+        after.furthest.clear();
         if after.claimants().next().is_none() {
-            // The lost instance may have written more after it was last seen, so no standby is known to have everything.
-            after.instances.iter_mut().for_each(|it| it.lag = it.lag.filter(|it| *it > 0));
+            for instance in after.instances.iter_mut().filter(|it| it.lag == Some(0)) {
+                instance.lag = None;
+                after.furthest.push(instance.name.clone());
+            }
         }
         let is_inactive = !after.claimants().any(|it| it.is_healthy);
         // A standby instance is promoted automatically after the resource has been inactive for a while. If the clock
@@ -281,7 +289,7 @@ impl ResourceState {
                 note: String::new(),
                 ..it.clone()
             });
-            (Vec::from_iter(plain), it.error.is_some(), it.inactive_since_ms)
+            (Vec::from_iter(plain), it.error.is_some(), it.inactive_since_ms, it.furthest.clone())
         };
         facts(self) != facts(before)
     }
@@ -401,6 +409,24 @@ impl ResourceState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_an_active_instance_a_standby_of_unknown_lag_is_the_last_choice() {
+        let standby = |(name, lag): (&str, _)| Instance {
+            name: name.into(),
+            role: InstanceRole::Standby,
+            is_healthy: true,
+            lag,
+            ..Instance::default()
+        };
+        let seen = [("unknown", None), ("behind", Some(7)), ("furthest", Some(0))].map(standby);
+        let state = ResourceState::default().observed(Ok(seen.into()), 1);
+        assert_eq!(
+            Vec::from_iter(state.standbys().iter().map(|it| (it.name.as_str(), it.lag))),
+            [("furthest", None), ("behind", Some(7)), ("unknown", None)]
+        );
+        assert_eq!(state.instances[0].name, "unknown", "the plugin's order stays");
+    }
 
     #[test]
     fn an_outage_is_dated_again_after_the_clock_was_set_back() {

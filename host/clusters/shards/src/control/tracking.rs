@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use portolan_consensus::Worker;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::until_needed;
 use crate::model::Cluster;
@@ -32,15 +32,4 @@ pub(super) async fn run(shards: &Shards, cluster_ref: &ClusterRef, worker: Worke
             due = Instant::now() + COMPARE_EVERY;
         }
     }
-}
-
-/// Brings a restored replica set up to date if its nodes are ahead, and pauses until the next look. If that fails, the
-/// trouble `version-conflict` stays.
-pub(super) async fn catch_up(shards: &Shards, cluster_ref: &ClusterRef, set: &Cluster) {
-    if set.follows_nodes()
-        && let Err(error) = Box::pin(shards.provisioner.track(cluster_ref, set)).await
-    {
-        tracing::debug!(%error, "a restored replica set could not be brought up to date");
-    }
-    sleep(LOOK).await;
 }

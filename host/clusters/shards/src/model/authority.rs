@@ -65,13 +65,15 @@ impl Cluster {
     }
 
     pub(crate) fn rival(&self) -> Option<Rival> {
-        let ahead = self.nodes().filter(|(_, node)| node.version_ahead > Some(self.version));
+        let ahead = self.nodes().filter(|(_, node)| node.is_ahead_of(self.version)).count();
+        // One node is enough to show that a backup is out of date. The others may have left since.
+        let is_outdated = ahead * 2 > self.nodes().count() || self.is_restored && ahead > 0;
         if self.is_watched {
             Some(Rival::Incumbent)
         } else if self.is_left_to_sentinels {
             Some(Rival::Sentinels)
         } else {
-            (ahead.count() * 2 > self.nodes().count()).then_some(Rival::Controller)
+            is_outdated.then_some(Rival::Controller)
         }
     }
 }

@@ -124,6 +124,11 @@ impl Node {
         probe.lineage.is_none() && self.adopted.is_some() && self.adopted != probe.process
     }
 
+    /// Whether the node was given a later topology than this version of the stored one.
+    pub fn is_ahead_of(&self, version: u64) -> bool {
+        self.version_ahead > Some(version)
+    }
+
     /// Whether the node is a replica that readers may be sent to.
     pub fn serves_reads(&self) -> bool {
         let has_data = self.has_synced && !self.needs_resync;

@@ -90,17 +90,15 @@ impl Provisioner {
             // Do not read the topology from a replica whose replication Portolan has stopped. Portolan stopped it by
             // giving it an altered topology that does not name its master.
             let probe = seen.as_ref().ok().filter(|probe| !probe.is_held)?;
-            let version = match probe.cluster_state {
-                ClusterState::At(version) => version,
+            let rank = match probe.cluster_state {
+                ClusterState::At(version) => (version, true, true),
                 // A node that was removed from the cluster is a master that knows nobody.
-                ClusterState::Gossip => {
-                    2 * u64::from(!probe.is_alone) + u64::from(probe.role == Role::Master)
-                }
+                ClusterState::Gossip => (0, !probe.is_alone, probe.role == Role::Master),
                 ClusterState::Outside => return None,
             };
-            Some((version, node))
+            Some((rank, node))
         });
-        let newest = candidates.max_by_key(|(version, _)| *version);
+        let newest = candidates.max_by_key(|(rank, _)| *rank);
         let (_, node) = newest.ok_or_else(none_knows_a_topology)?;
         let access = self.nodes.access(cluster, node)?;
         let engine = self.nodes.engine(cluster);
@@ -120,7 +118,8 @@ impl Provisioner {
     }
 
     /// The topology of a replica set. Its nodes hold only a version and a role, so the master is the one that all nodes
-    /// with the highest version name. It may have been added since the stored topology.
+    /// with the highest version name. It may have been added since the stored topology. A node that stands alone without
+    /// a version has left, and may hold somebody else's data by now.
     async fn topology_of_set(
         &self,
         cluster: &Cluster,
@@ -158,14 +157,22 @@ impl Provisioner {
                 })?
             }
         };
-        let replicas =
-            cluster.nodes().filter(|(_, node)| node.id != master).map(|(_, node)| TopologyNode {
-                id: node.id.clone(),
-                addr: node.addr.clone(),
-                role: Role::Slave,
-                master: Some(master.clone()),
-                slots: SlotSet::default(),
-            });
+        let has_left = |seen: &ProbeResult| {
+            seen.as_ref().is_ok_and(|it| {
+                it.cluster_state == ClusterState::Outside && it.role == Role::Master
+            })
+        };
+        let others = cluster
+            .nodes()
+            .zip(seen)
+            .filter(|((_, node), seen)| node.id != master && !has_left(seen));
+        let replicas = others.map(|((_, node), _)| TopologyNode {
+            id: node.id.clone(),
+            addr: node.addr.clone(),
+            role: Role::Slave,
+            master: Some(master.clone()),
+            slots: SlotSet::default(),
+        });
         let slots = cluster.shards[0].slots.clone();
         let head = TopologyNode {
             id: master.clone(),

@@ -21,18 +21,15 @@ impl Provisioner {
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
     ) -> Result<(), ShardsError> {
-        let must_wait = match cluster.is_watched {
-            // The probe rounds follow the master of a watched replica set.
-            true => !cluster.mode.is_sharded(),
-            false => self.store.queue(cluster_ref).await?.1.jobs.iter().any(|it| it.is_running()),
-        };
-        if must_wait {
+        // The probe rounds follow the master of a watched replica set.
+        if cluster.is_watched && !cluster.mode.is_sharded() {
             return Ok(());
         }
         let Ok(topology) = self.newest_topology(cluster).await else {
             return Ok(());
         };
-        let shards = self.shards_with_logins(cluster, &with_deposed(cluster, &topology))?;
+        let reported = with_deposed(cluster, &topology);
+        let shards = self.shards_with_logins(cluster, &reported)?;
         let differs = layout(&shards) != layout(&cluster.shards);
         let is_news = match cluster.uses_gossip() {
             true => differs && self.agreed_roles(cluster).await == Some(roles(topology.clone())),
@@ -42,6 +39,7 @@ impl Provisioner {
         };
         if !is_news
             || Cluster::of(cluster.engine, topology.version, shards.clone()).check().is_err()
+            || self.may_be_own_change(cluster_ref, cluster, &reported).await?
         {
             return Ok(());
         }
@@ -57,10 +55,27 @@ impl Provisioner {
         let (_, before, after) = self
             .commit_change(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str(), adopt)
             .await?;
-        match &failovers(&before, &after)[..] {
+        match &[failovers(&before, &after), departures(&before, &after)].concat()[..] {
             [] => Ok(()),
             events => self.store.record(cluster_ref, events).await,
         }
+    }
+
+    /// Whether the reported topology may differ because this group is changing it. The queue is read last, because a
+    /// migration that ends meanwhile changes the stored version.
+    async fn may_be_own_change(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        reported: &Topology,
+    ) -> Result<bool, ShardsError> {
+        if cluster.is_watched {
+            return Ok(false);
+        }
+        let is_unsettled = cluster.uses_gossip()
+            && (cluster.may_be_ahead_of(reported) || self.nothing_open(cluster).await.is_err());
+        Ok(is_unsettled
+            || self.store.queue(cluster_ref).await?.1.jobs.iter().any(|it| it.is_running()))
     }
 }
 
@@ -103,6 +118,21 @@ fn failovers(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
             old = old.addr
         );
         (old.id != new.id).then_some((EventKind::Failover, text))
+    });
+    events.collect()
+}
+
+/// The events for the nodes of a restored cluster that have left it since its backup.
+fn departures(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
+    let gone =
+        before.nodes().filter(|(_, node)| !before.is_watched && after.shard_of(&node.id).is_none());
+    let events = gone.map(|(_, node)| {
+        let text = message!(
+            "cluster-node-left-since-backup",
+            "{addr} has left the cluster since the backup, and is not touched; add it again if it belongs here",
+            addr = node.addr
+        );
+        (EventKind::NodeRemoved, text)
     });
     events.collect()
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 use portolan_consensus::State;
 use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::SteeringError;
-use portolan_types::{Joined as _, Message, ToMessage, message, now_ms};
+use portolan_types::{Joined as _, Message, ToMessage, is_ahead, message, now_ms};
 use sha2::{Digest as _, Sha256};
 
 use crate::changes::delta::{ChangeCounts, Delta, DeltaState, DeltaSubject};
@@ -13,8 +13,6 @@ use crate::changes::log::DesiredState;
 use crate::changes::time::{parse_time, rfc3339};
 use crate::changes::view::{DeltaView, RevertPreview, RevertQuery, RevertSpec, checked_limit};
 
-/// How far a client's clock may be ahead of the member's. Milliseconds.
-const CLOCK_SKEW_MS: u64 = 60_000;
 /// How many conflicts the error of a refused revert names.
 const NAMED: usize = 5;
 
@@ -51,7 +49,7 @@ impl RevertTarget {
         let now_ms = now_ms();
         let at_ms = parse_time(text, time_zone, now_ms);
         let at_ms = at_ms.map_err(|why| SteeringError::invalid("as_of", why))?;
-        if at_ms > now_ms + CLOCK_SKEW_MS {
+        if is_ahead(at_ms, now_ms) {
             let message =
                 message!("dns-is-in-future", "{at_ms} is in the future", at_ms = rfc3339(at_ms));
             return Err(SteeringError::invalid("as_of", message));

@@ -154,6 +154,8 @@ pub enum Feature {
     DataProof,
     /// Allows storing when a wait of DNSSEC began.
     WaitStart,
+    /// Allows storing which standbys of a site resource are furthest ahead.
+    FurthestStandby,
 }
 
 impl Feature {
@@ -191,7 +193,7 @@ impl Feature {
             | Self::Watching
             | Self::Effects
             | Self::Attachments => 4,
-            Self::MigrationSteps | Self::DataProof | Self::WaitStart => 5,
+            Self::MigrationSteps | Self::DataProof | Self::WaitStart | Self::FurthestStandby => 5,
         }
     }
 }

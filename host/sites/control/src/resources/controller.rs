@@ -110,6 +110,7 @@ async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     };
     let mut after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
     after.switched_ms.take_if(|_| !store.member.has_feature(Feature::Effects));
+    after.furthest.retain(|_| store.member.has_feature(Feature::FurthestStandby));
     let now_ms = after.observed_ms;
     let has_new_figures = age_ms(before.observed_ms, now_ms) >= FIGURES_EVERY_MS
         && (&after.instances, &after.error) != (&before.instances, &before.error);

@@ -103,3 +103,10 @@ fn the_evidence_of_level_4_is_read_whole() {
         serde_json::from_value(fixture["resource"].clone()).unwrap();
     assert_eq!(json!(resource), fixture["resource"]);
 }
+
+#[test]
+fn a_resource_of_level_5_is_read_whole() {
+    let stored: Value = serde_json::from_str(include_str!("../../tests/level-5.json")).unwrap();
+    let read: portolan_site_model::ResourceState = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(json!(read), stored);
+}

@@ -84,7 +84,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             let repair =
                 restraint.or_else(|| is_current.then(|| patient.follow_up(care)).flatten());
             repairs.extend(repair.map(|repair| (node.clone(), repair)));
-            if is_current && seen.is_ok() && node.version_ahead > Some(cluster.version) {
+            if is_current && seen.is_ok() && node.is_ahead_of(cluster.version) {
                 notices.push((EventKind::Conflict, ahead(cluster, node)));
             }
         }
