@@ -237,7 +237,8 @@ async fn a_request_that_changes_nothing_is_only_in_the_audit() {
     }
     put(&client, "dns/sites/last", json!({})).await;
     let changes =
-        until(&client, "timeline?kind=change", |it| it.to_string().contains("sites/last")).await;
+        until(&client, "timeline?kind=change", |it| it.to_string().contains("set the site last"))
+            .await;
     assert_eq!(changes["entries"].as_array().unwrap().len(), requests.len() + 1, "{changes:#}");
     assert_eq!(
         until(&client, "audit", |_| true).await["entries"].as_array().unwrap().len(),

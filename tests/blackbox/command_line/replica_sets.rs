@@ -153,5 +153,5 @@ async fn a_replica_set_is_imported_from_a_sentinel_with_a_password() {
 
     let listed = desk.run("node list ns/c").await.done();
     let row = listed.lines().find(|it| it.contains(&replica)).unwrap();
-    assert!(row.contains("slave") && row.ends_with("west"), "{listed}");
+    assert!(row.contains("replica") && row.ends_with("west"), "{listed}");
 }

@@ -1,8 +1,8 @@
 //! The timeline, incidents and availability. Each member answers from its local copy, so these routes work without a
 //! leader.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::State;
 use axum::response::sse::Event;
@@ -137,6 +137,12 @@ async fn availability(
         let service =
             snapshot.services.get(&subject.name).filter(|_| subject.kind == SubjectKind::Service);
         subject.domain = service.and_then(|it| Some(it.document.domain().ok()?.to_string()));
+        if let (Some(recovery), Some(_)) = (&mut subject.recovery, service) {
+            let owners =
+                snapshot.owners.get(&subject.name).into_iter().flat_map(|it| it.document.each());
+            let sites = BTreeSet::from_iter(owners.flat_map(|(.., owner)| &owner.sites));
+            recovery.sites = sites.into_iter().map(ToString::to_string).collect();
+        }
         subject.watched = match (subject.kind, subject.name.split_once(' ')) {
             (SubjectKind::Service, _) => {
                 service.is_some_and(|it| snapshot.is_watched(&it.document.zone))

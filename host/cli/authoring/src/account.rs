@@ -8,7 +8,7 @@ use clap::Args;
 use portolan_commands::flags::{self, AccessFlags, CredentialSources};
 use portolan_commands::session::with_spinner;
 use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding, ZoneName};
-use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
+use portolan_sandbox::{Grants, Plugin, PluginKind, Sandbox, SandboxOptions, Tape, inspect};
 use portolan_steering::connect_to;
 use prometheus::Registry;
 use secrecy::SecretString;
@@ -63,6 +63,13 @@ pub(crate) fn sandbox(cache_dir: Option<PathBuf>) -> Result<Arc<Sandbox>, Author
 }
 
 impl AccountFlags {
+    /// The plugin's kind, which is read without compiling it.
+    pub(crate) fn kind(&self) -> Result<PluginKind, AuthorError> {
+        let component = portolan_types::text::read_component(&self.file)
+            .map_err(AuthorError::file("read", &self.file))?;
+        Ok(inspect(&component).map_err(AuthorError::component(&self.file))?.kind())
+    }
+
     pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
         let component = portolan_types::text::read_component(&self.file)
             .map_err(AuthorError::file("read", &self.file))?;

@@ -1,6 +1,8 @@
 //! `portolan plugin run` and `test`.
 
+use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::sync::Mutex;
 
 use clap::{Args, ValueEnum};
 use portolan_dns::suite::Place;
@@ -73,14 +75,15 @@ impl Run {
                 account.with_provider(&sandbox, tape, async |it| Ok(zones(it).await?)).await?
             }
             Function::Lines => {
+                let zone = zone?;
                 account
-                    .with_provider(&sandbox, tape, async |it| Ok(lines(it, &zone?).await?))
+                    .with_provider(&sandbox, tape, async |it| Ok(lines(it, &zone).await?))
                     .await?
             }
             Function::Read => {
-                let name = self.name.as_deref();
+                let (zone, name) = (zone?, self.name.as_deref());
                 account
-                    .with_provider(&sandbox, tape, async |it| read(it, &zone?, name).await)
+                    .with_provider(&sandbox, tape, async |it| read(it, &zone, name).await)
                     .await?
             }
             Function::Deliver => {
@@ -148,6 +151,9 @@ pub struct Test {
     /// deletes them afterwards
     #[arg(long, value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
+    /// For a provider, first deletes the records that an interrupted run has left, if they have only the suite's values
+    #[arg(long, requires = "zone", conflicts_with = "replay")]
+    clean: bool,
     /// For a site resource, allows the suite to move it to a standby and back
     #[arg(long)]
     may_move: bool,
@@ -161,7 +167,7 @@ impl Test {
         let (account, tape) = (self.account, self.tape);
         let in_use = tape.zone_in_use()?.map(|it| (it, Place::Subtree));
         let zone = in_use.or(self.zone.map(|it| (it, Place::Zone)));
-        let refused = match (account.load(&sandbox).await?.kind(), zone) {
+        let refused = match (account.kind()?, zone) {
             (PluginKind::Notifier, _) => {
                 notifier::test(account, &sandbox, tape).await?;
                 Vec::new()
@@ -184,9 +190,23 @@ impl Test {
             }
             (_, Some((zone, place))) => {
                 let report = account.with_provider(&sandbox, tape, async |provider| {
-                    let interrupted = tokio::spawn(interrupted());
-                    let is_stopped = || interrupted.is_finished();
-                    let report = suite::run_live(provider, &zone, place, &is_stopped).await;
+                    if self.clean {
+                        let removed = suite::remove_leftovers(provider, &zone).await;
+                        for key in removed.map_err(AuthorError::Suite)? {
+                            progress(&format!("removed {key}"));
+                        }
+                    }
+                    let (interrupted, shown) = (tokio::spawn(interrupted()), Mutex::new(""));
+                    let may_write = |step| {
+                        if shown
+                            .lock()
+                            .is_ok_and(|mut it| std::mem::replace(&mut *it, step) != step)
+                        {
+                            progress(&format!("checking that the provider {step}"));
+                        }
+                        !interrupted.is_finished()
+                    };
+                    let report = suite::run_live(provider, &zone, place, &may_write).await;
                     report.map_err(AuthorError::Suite)
                 });
                 report.await?.refused
@@ -200,6 +220,11 @@ impl Test {
         text.extend(refused.iter().map(|it| format!("\nit refuses {it}")));
         Ok(self.output.choose(text, &json!({"passed": true, "refused": refused})))
     }
+}
+
+/// Prints a line beside the result. A closed terminal must not end the suite before it has deleted its records.
+fn progress(line: &str) {
+    let _ = writeln!(io::stderr(), "{line}");
 }
 
 /// Returns at the first Ctrl-C, so that the test suite can delete the DNS records that it created. A second Ctrl-C ends

@@ -27,7 +27,7 @@ mod shard;
 mod slot_map;
 #[cfg(test)]
 pub(crate) mod tests;
-mod words;
+pub(crate) mod words;
 
 pub(crate) use self::cluster::ClusterCommand;
 pub(crate) use self::events::{EventCommand, Events};

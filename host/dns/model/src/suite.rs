@@ -16,7 +16,7 @@ use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 
 #[cfg(any(test, feature = "testing"))]
 pub use self::bench::Bench;
-pub use self::live::{Place, SUBTREE, run_live};
+pub use self::live::{Place, SUBTREE, remove_leftovers, run_live};
 
 /// The longest wait for a write to become visible. A real DNS service can take longer, but a mock, or a server on this
 /// host, shows a write at once.
@@ -89,8 +89,8 @@ struct Suite<'a> {
     /// The longest wait for a write to become visible.
     settles: Duration,
     place: Place,
-    /// Called before each write. The suite stops if it returns true.
-    is_stopped: &'a (dyn Fn() -> bool + Sync),
+    /// Called with the step before each write. The suite stops if it returns false.
+    may_write: &'a (dyn Fn(&'static str) -> bool + Sync),
 }
 
 type Checked = Result<(), Broken>;
@@ -104,7 +104,7 @@ impl<'a> Suite<'a> {
             caps: caps.map_err(|error| broken("describe", error))?,
             settles: SETTLES,
             place: Place::Zone,
-            is_stopped: &|| false,
+            may_write: &|_| true,
         })
     }
 
@@ -138,7 +138,13 @@ impl<'a> Suite<'a> {
                 next => cursor = next,
             }
         }
-        ensure(STEP, seen.contains(self.zone), || format!("{} is not in {seen:?}", self.zone))?;
+        ensure(STEP, seen.contains(self.zone), || {
+            format!(
+                "The provider does not list the zone {}. It lists: {}.",
+                self.zone,
+                Vec::from_iter(seen.iter().map(ZoneName::as_str)).join(", ")
+            )
+        })?;
         let lines = self.provider.lines(self.zone).await;
         let lines = lines.map_err(|error| broken(STEP, error))?;
         let has_default = lines.iter().any(|line| line.code.is_default());
@@ -168,7 +174,10 @@ impl<'a> Suite<'a> {
         for before in [None, Some(&before)] {
             let outcome = self.change(STEP, before, Some(&normal)).await?;
             ensure(STEP, outcome == Ok(Outcome::Already), || {
-                format!("the zone is as desired already, but the outcome is {outcome:?}")
+                format!(
+                    "The zone was as desired already, and the provider {}. It must report `already`.",
+                    did(&outcome)
+                )
             })?;
         }
         Ok(())
@@ -189,7 +198,10 @@ impl<'a> Suite<'a> {
         for (what, before, after) in late {
             let outcome = self.change(STEP, before, after).await?;
             ensure(STEP, outcome == Ok(Outcome::Stale), || {
-                format!("{what} on an outdated read is {outcome:?}, not stale")
+                format!(
+                    "Given {what} that rests on an outdated read, the provider {}. It must report `stale`.",
+                    did(&outcome)
+                )
             })?;
         }
         let read = self.existing(STEP, &key).await?;
@@ -241,7 +253,10 @@ impl<'a> Suite<'a> {
             return Err(broken(STEP, message));
         };
         ensure(STEP, *good_result == Ok(Outcome::Applied), || {
-            format!("a good change beside a bad one is {good_result:?}")
+            format!(
+                "Given a good change beside a bad one, the provider {}. It must apply the good one.",
+                did(good_result)
+            )
         })?;
         let stands = self.read(STEP, &bad.key).await?;
         let refused = bad_result.is_err() && stands.is_none();
@@ -249,7 +264,11 @@ impl<'a> Suite<'a> {
         // applied.
         let accepted = *bad_result == Ok(Outcome::Applied) && stands.is_some();
         ensure(STEP, refused || accepted, || {
-            format!("the outcome is {bad_result:?}, and the zone has {stands:?}")
+            format!(
+                "Given a bad address, the provider {}, but the zone has {}.",
+                did(bad_result),
+                shown(stands.as_ref())
+            )
         })?;
         self.clear(STEP, &bad.key).await?;
         self.clear(STEP, &good.key).await
@@ -273,7 +292,12 @@ impl<'a> Suite<'a> {
         for set in &desired {
             let read = all.sets.get(&set.key);
             ensure(STEP, read.map(|read| &read.data) == Some(&set.data), || {
-                format!("{} reads as {read:?}", set.key)
+                format!(
+                    "{} was written as {}, and the whole zone lists {}.",
+                    set.key,
+                    set.data,
+                    shown(read)
+                )
             })?;
             deletes.extend(read.map(|read| change(Some(read), None)));
         }
@@ -293,16 +317,24 @@ impl<'a> Suite<'a> {
         existing.sort_by_key(|set| set.key.line.is_default());
         for set in &existing {
             let outcome = self.change(STEP, Some(set), None).await?;
-            ensure(STEP, outcome == Ok(Outcome::Applied), || format!("{}: {outcome:?}", set.key))?;
+            ensure(STEP, outcome == Ok(Outcome::Applied), || {
+                format!("Asked to delete {}, the provider {}.", set.key, did(&outcome))
+            })?;
             let gone = self.read(STEP, &set.key).await?;
             ensure(STEP, gone.is_none(), || format!("{} exists after the delete", set.key))?;
             let again = self.change(STEP, Some(set), None).await?;
             let harmless = matches!(again, Ok(Outcome::Already) | Err(ProviderError::NotFound(_)));
-            ensure(STEP, harmless, || format!("deleted again, it is {again:?}"))?;
+            ensure(STEP, harmless, || {
+                format!(
+                    "Asked to delete {} again, the provider {}. It must report `already`.",
+                    set.key,
+                    did(&again)
+                )
+            })?;
         }
         let left = self.observe(STEP).await?;
         let ours = left.sets.into_values().find(is_ours).map(|set| set.key);
-        ensure(STEP, ours.is_none(), || format!("{ours:?} is left"))
+        ours.map_or(Ok(()), |key| Err(broken(STEP, format!("{key} is left in the zone."))))
     }
 
     fn key(&self, name: &str, rtype: &str, line: &str) -> Result<RecordKey, Broken> {
@@ -352,7 +384,9 @@ impl<'a> Suite<'a> {
     async fn write(&self, step: &'static str, old: Option<&RecordSet>, new: &RecordSet) -> Checked {
         let outcome = self.change(step, old, Some(new)).await?;
         let is_applied = outcome == Ok(Outcome::Applied);
-        ensure(step, is_applied, || format!("{outcome:?}"))
+        ensure(step, is_applied, || {
+            format!("Asked to write {}, the provider {}.", new.key, did(&outcome))
+        })
     }
 
     /// Normalizes desired sets, and fails if the provider cannot hold one of them.
@@ -380,7 +414,12 @@ impl<'a> Suite<'a> {
         })?;
         for (set, answer) in sets.iter().zip(&answers) {
             let same_key = answer.as_ref().map_or(true, |normal| normal.key == set.key);
-            ensure(step, same_key, || format!("{} normalizes to {answer:?}", set.key))?;
+            ensure(step, same_key, || {
+                format!(
+                    "The provider normalized {} to another name, type or line. It must keep the key.",
+                    set.key
+                )
+            })?;
         }
         Ok(answers)
     }
@@ -411,7 +450,7 @@ impl<'a> Suite<'a> {
     async fn all_applied(&self, step: &'static str, changes: &[Change]) -> Checked {
         for (change, outcome) in changes.iter().zip(self.apply(step, changes).await?) {
             ensure(step, outcome == Ok(Outcome::Applied), || {
-                format!("{}: {outcome:?}", change.key)
+                format!("Asked to change {}, the provider {}.", change.key, did(&outcome))
             })?;
         }
         Ok(())
@@ -457,7 +496,9 @@ impl<'a> Suite<'a> {
             return Ok(());
         };
         let outcome = self.change(step, Some(&existing), None).await?;
-        ensure(step, outcome == Ok(Outcome::Applied), || format!("deleting {key}: {outcome:?}"))
+        ensure(step, outcome == Ok(Outcome::Applied), || {
+            format!("Asked to delete {key}, the provider {}.", did(&outcome))
+        })
     }
 
     async fn change(
@@ -478,7 +519,7 @@ impl<'a> Suite<'a> {
         step: &'static str,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, Broken> {
-        ensure(step, !(self.is_stopped)(), || "it was stopped".to_owned())?;
+        ensure(step, (self.may_write)(step), || "it was stopped".to_owned())?;
         let results = self.provider.apply(self.zone, changes).await;
         tokio::time::sleep(self.caps.settle.min(self.settles)).await;
         results.map_err(|error| broken(step, error))
@@ -494,6 +535,20 @@ fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
         before: before.cloned(),
         after: after.cloned(),
     }
+}
+
+/// What a provider has done with a change, as the end of a sentence about it.
+fn did(result: &Result<Outcome, ProviderError>) -> String {
+    match result {
+        Ok(Outcome::Applied) => "accepted it".to_owned(),
+        Ok(Outcome::Already) => "reported that nothing needs to change".to_owned(),
+        Ok(Outcome::Stale) => "reported that the set has changed meanwhile".to_owned(),
+        Err(error) => format!("answered \"{error}\""),
+    }
+}
+
+fn shown(set: Option<&RecordSet>) -> String {
+    set.map_or("no such set".to_owned(), |it| it.data.to_string())
 }
 
 fn broken(step: &'static str, message: impl std::fmt::Display) -> Broken {

@@ -97,6 +97,11 @@ impl History {
         })
     }
 
+    /// When the present outage will end, if that is already known.
+    pub(crate) fn recovers_ms(&self, now_ms: u64) -> Option<u64> {
+        self.changes().next().filter(|it| it.0 > now_ms && it.1 != Condition::Down).map(|it| it.0)
+    }
+
     /// Records that the site, service, line or shard is in the state `condition` from `at_ms` on, and drops all later
     /// changes.
     pub(crate) fn set(&mut self, at_ms: u64, condition: Condition) {
@@ -212,6 +217,10 @@ pub struct Shares {
     pub planned_ms: u64,
     /// The time for which the availability is unknown because it was not observed, in milliseconds.
     pub unknown_ms: u64,
+    /// Whether the period has barely begun, so that `percent` says nothing about it: the subject was observed for no
+    /// longer than the next shorter period, or than an hour in the case of a day.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_early: bool,
 }
 
 impl Shares {
@@ -229,7 +238,13 @@ impl Shares {
             down_ms,
             planned_ms,
             unknown_ms: until_ms - from_ms - up_ms - down_ms - planned_ms,
+            is_early: false,
         }
+    }
+
+    /// How long the state was known, in milliseconds.
+    pub fn observed_ms(&self) -> u64 {
+        self.up_ms + self.down_ms + self.planned_ms
     }
 
     pub(crate) fn of_last(spans: &[Span], days: u64, now_ms: u64) -> Self {
@@ -250,6 +265,16 @@ pub struct Outage {
     pub is_planned: bool,
 }
 
+/// A failover that has happened, while resolvers still have the address of the dead server in their caches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AvailabilityRecovery")]
+pub struct Recovery {
+    /// When the last cached answer expires, in milliseconds since 1970.
+    pub expires_ms: u64,
+    /// The sites to which the service points now. Empty for a line, and for a service that follows a database.
+    pub sites: Vec<String>,
+}
+
 /// The availability of a service, a site, a line or a shard.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Availability {
@@ -262,6 +287,9 @@ pub struct Availability {
     pub domain: Option<String>,
     /// The current state of the service, site, line or shard.
     pub state: Condition,
+    /// Set while the state is `down` only for clients with a cached answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
     /// Whether the service or the shard is now in watch-only mode, in which Portolan observes it but changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
@@ -304,12 +332,16 @@ impl Availability {
             until_ms: (it.until_ms < now_ms).then_some(it.until_ms),
             is_planned: it.condition == Condition::Planned,
         });
-        let [day_shares, week, month, quarter] =
-            [1, 7, 30, KEPT_DAYS].map(|days| Shares::of_last(spans, days, now_ms));
+        let periods = [(1, DAY_MS / 24), (7, DAY_MS), (30, 7 * DAY_MS), (KEPT_DAYS, 30 * DAY_MS)];
+        let [day_shares, week, month, quarter] = periods.map(|(days, shorter_ms)| {
+            let shares = Shares::of_last(spans, days, now_ms);
+            Shares { is_early: shares.observed_ms() <= shorter_ms, ..shares }
+        });
         Self {
             kind,
             name,
             state: condition_at(spans, now_ms),
+            recovery: None,
             watched: false,
             domain: None,
             day: day_shares,

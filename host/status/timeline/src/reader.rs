@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::KEPT_DAYS;
 use crate::availability::{
-    Availability, Condition, Gaps, History, Shares, Subject, SubjectKind, condition_at,
+    Availability, Condition, Gaps, History, Recovery, Shares, Subject, SubjectKind, condition_at,
 };
 use crate::case::Case;
 use crate::entry::{Entry, EntryKind};
@@ -98,6 +98,9 @@ pub struct AvailabilityPage {
     pub total: usize,
     /// How many of the matching services, sites, lines and shards are down now.
     pub down: usize,
+    /// How many of those that are down have failed over, and wait only for cached answers to expire.
+    #[serde(default)]
+    pub recovering: usize,
 }
 
 /// The timeline as of one revision.
@@ -227,10 +230,11 @@ impl Timeline {
             let history = (is_wanted && (filter.may_read)(&subject))
                 .then(|| load::<History>(&self.0, &key))??;
             let spans = history.spans(&gaps, RANKED_DAYS, now_ms);
-            let name = Some(history.label.unwrap_or(subject.1)).filter(|it| is_named(it))?;
             let is_down = condition_at(&spans, now_ms) == Condition::Down;
+            let is_stuck = is_down && history.recovers_ms(now_ms).is_none();
+            let name = Some(history.label.unwrap_or(subject.1)).filter(|it| is_named(it))?;
             Some((
-                Reverse((is_down, Shares::of_last(&spans, RANKED_DAYS, now_ms).down_ms)),
+                Reverse((is_down, is_stuck, Shares::of_last(&spans, RANKED_DAYS, now_ms).down_ms)),
                 subject.0,
                 name,
                 key,
@@ -239,12 +243,17 @@ impl Timeline {
         let mut ranked = Vec::from_iter(ranked);
         ranked.sort_unstable();
         let (total, down) = (ranked.len(), ranked.partition_point(|it| it.0.0.0));
+        let recovering = down - ranked.partition_point(|it| it.0.0.1);
         let shown = ranked.into_iter().skip(filter.offset).take(filter.limit);
         let subjects = shown.filter_map(|(_, kind, name, key)| {
-            let spans = load::<History>(&self.0, &key)?.spans(&gaps, KEPT_DAYS, now_ms);
-            Some(Availability::new(kind, name, &spans, now_ms))
+            let history = load::<History>(&self.0, &key)?;
+            let mut all =
+                Availability::new(kind, name, &history.spans(&gaps, KEPT_DAYS, now_ms), now_ms);
+            let expires_ms = history.recovers_ms(now_ms).filter(|_| all.state == Condition::Down);
+            all.recovery = expires_ms.map(|expires_ms| Recovery { expires_ms, sites: Vec::new() });
+            Some(all)
         });
-        AvailabilityPage { subjects: subjects.collect(), total, down }
+        AvailabilityPage { subjects: subjects.collect(), total, down, recovering }
     }
 }
 

@@ -9,10 +9,12 @@
 //!   and the old one has expired. `moves`: the lines that moved to another site. `inheritance`: which sites served the
 //!   lines before this leader.
 //! * `effects`: an incident's impact on users.
-//! * `journals`: the events, plans and audit entries that other domains have stored.
+//! * `journals`: the events, plans and audit entries that other domains have stored. `changes`: the sentence for an
+//!   audit entry.
 //! * `presence`: the last time at which a leader was recording. `bulletin`: the summary of incidents for the notifier.
 
 mod bulletin;
+mod changes;
 mod effects;
 mod inheritance;
 mod journals;

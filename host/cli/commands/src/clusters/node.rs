@@ -4,6 +4,7 @@ use clap::Subcommand;
 use portolan_api_types::clusters::{self as api, NodeBody, NodeChangeBody};
 use portolan_engine::{NodeAddr, NodeId, Role};
 use portolan_shards::ClusterRef;
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::listing::{ClusterFilter, each, print_all, with_field};
@@ -11,7 +12,7 @@ use super::output::{done, show_any};
 use super::password::PasswordSource;
 use super::placement::PlacementChanges;
 use super::release::ReleaseNode;
-use super::words::one_of;
+use super::words::{self, role_name};
 use crate::maintenance::{DrainNode, ResumeNode};
 use crate::table::{json_text, or_empty, table};
 use crate::{ClientError, Run, Session, resource};
@@ -48,9 +49,9 @@ pub enum NodeCommand {
         /// The node's role
         #[arg(
             long,
-            default_value = "slave",
-            value_name = "master|slave",
-            value_parser = one_of::<Role>(&["master", "slave"]),
+            default_value = "replica",
+            value_name = "master|replica",
+            value_parser = words::role(),
             hide_possible_values = true
         )]
         role: Role,
@@ -196,7 +197,8 @@ fn node_table(all: &[(String, Vec<Value>)], width: Option<u16>) -> String {
         [
             cluster.clone(),
             cell("shard"),
-            cell("role"),
+            Role::deserialize(&node["role"])
+                .map_or_else(|_| cell("role"), |it| role_name(it).to_owned()),
             cell("addr"),
             cell("id"),
             cell("site"),

@@ -105,7 +105,7 @@ fn node_rows((index, shard): (usize, &ShardView)) -> impl Iterator<Item = [Strin
         let last_contact_s = link.and_then(|link| link.last_contact_s);
         [
             or_empty((row == 0).then_some(index)),
-            word(&node.role),
+            super::words::role_name(node.role).to_owned(),
             node.addr.to_string(),
             node.id.to_string(),
             or_empty(node.site.as_ref()),

@@ -9,6 +9,7 @@ use portolan_engine::{NodeAddr, NodeId};
 use portolan_shards::{ClusterRef, ClusterView, NodeView};
 use serde_json::json;
 
+use crate::clusters::words::role_name;
 use crate::maintenance::node::resume;
 use crate::maintenance::progress::{Progress, RollStage};
 use crate::maintenance::restart::RestartCommand;
@@ -16,7 +17,7 @@ use crate::maintenance::schedule::{
     displaced, fault, lone_master, nodes, obstacle, pending, process,
 };
 use crate::maintenance::wait::{not_yet, parse_timeout, until};
-use crate::session::table::{count, table, word};
+use crate::session::table::{count, table};
 use crate::session::{ClientError, Session};
 
 /// A cluster, and the command that restarts one of its nodes.
@@ -100,7 +101,7 @@ fn print_plan(session: &Session, plan: &RollPlan) -> Result<(), ClientError> {
     };
     let rows = plan.iter().map(|(node, words)| {
         let command = Vec::from_iter(words.iter().map(quoted)).join(" ");
-        [node.addr.to_string(), word(&node.role), command]
+        [node.addr.to_string(), role_name(node.role).to_owned(), command]
     });
     session.print_text(table(["ADDRESS", "ROLE", "COMMAND"], rows, session.width()).into())
 }

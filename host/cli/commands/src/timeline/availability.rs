@@ -4,6 +4,7 @@ use clap::Args;
 use portolan_api_types::timeline::{
     self, AvailabilityPage, AvailabilityQuery, Shares, SubjectKind, span,
 };
+use portolan_types::now_ms;
 
 use crate::table::{table, word};
 use crate::{ClientError, Run, Session};
@@ -43,13 +44,23 @@ impl Run for Availability {
 fn text(page: &AvailabilityPage, offset: usize, width: Option<u16>) -> String {
     let rows = page.subjects.iter().map(|it| {
         let [day, week, month, quarter] = [it.day, it.week, it.month, it.quarter].map(percent);
-        let Shares { up_ms, down_ms, planned_ms, .. } = it.quarter;
         let [down, observed] =
-            [down_ms, up_ms + down_ms + planned_ms].map(|ms| span(ms).to_string());
+            [it.quarter.down_ms, it.quarter.observed_ms()].map(|ms| span(ms).to_string());
+        let state = match &it.recovery {
+            Some(recovery) => {
+                let to = if recovery.sites.is_empty() { "" } else { " to " };
+                let left = recovery.expires_ms.saturating_sub(now_ms()).div_ceil(1_000);
+                format!(
+                    "failed over{to}{}; cached answers expire in {left} s",
+                    recovery.sites.join(", ")
+                )
+            }
+            None => word(&it.state),
+        };
         [
             word(&it.kind),
             it.name.clone(),
-            word(&it.state) + if it.watched { ", only watched" } else { "" },
+            state + if it.watched { ", only watched" } else { "" },
             day,
             week,
             month,
@@ -70,5 +81,9 @@ fn text(page: &AvailabilityPage, offset: usize, width: Option<u16>) -> String {
 }
 
 fn percent(shares: Shares) -> String {
-    shares.percent.map_or("unknown".to_owned(), |it| format!("{it}%"))
+    match shares.percent {
+        None => "unknown".to_owned(),
+        Some(_) if shares.is_early => "too early".to_owned(),
+        Some(percent) => format!("{percent}%"),
+    }
 }

@@ -1,7 +1,7 @@
 //! Conformance checks of names, record types and contents of every kind.
 
-use super::{Broken, Checked, Place, Report, Suite, broken, change, ensure};
-use crate::{DomainName, ProviderError, RecordSet, ZoneName};
+use super::{Broken, Checked, Place, Report, Suite, broken, change, did, ensure, shown};
+use crate::{DomainName, Outcome, ProviderError, RecordSet, ZoneName};
 
 /// A sample content for each record type except A, in canonical form.
 const OF_TYPES: &[(&str, &str)] = &[
@@ -53,6 +53,16 @@ fn texts() -> Vec<String> {
         r#""two" "strings""#.to_owned(),
         format!("\"{first}\" \"{rest}\""),
     ]
+}
+
+/// Whether the suite writes this value somewhere.
+pub(super) fn is_sample(content: &str) -> bool {
+    const OTHERS: [&str; 4] = ["not an address", "\"one two\"", "\"a\"", "\"suite\""];
+    let typed = OF_TYPES.iter().chain([&DS]).map(|it| it.1);
+    let is_address = matches!(content.strip_prefix("192.0.2."), Some("1" | "2" | "3" | "4" | "9"));
+    is_address
+        || typed.chain(OTHERS).any(|it| it == content)
+        || texts().iter().any(|it| it == content)
 }
 
 const STEP: &str = "holds contents as they are";
@@ -113,9 +123,14 @@ impl Suite<'_> {
             let set = self.set(name, rtype, &[content])?;
             let read = self.create(STEP, &set).await?;
             let all = self.observe(STEP).await?;
-            let listed = all.sets.get(&set.key).map(|listed| &listed.data);
-            ensure(STEP, listed == Some(&read.data), || {
-                format!("{} is {listed:?} in the whole zone", set.key)
+            let listed = all.sets.get(&set.key);
+            ensure(STEP, listed.is_some_and(|it| it.data == read.data), || {
+                format!(
+                    "{} reads as {} by its name, and the whole zone lists {}.",
+                    set.key,
+                    read.data,
+                    shown(listed)
+                )
             })?;
             self.clear(STEP, &set.key).await?;
         }
@@ -132,8 +147,15 @@ impl Suite<'_> {
         let address = self.create(STEP, &address).await?;
         let desired = self.normal(STEP, &alias).await?;
         let clash = self.change(STEP, None, Some(&desired)).await?;
-        ensure(STEP, matches!(clash, Err(ProviderError::Conflict(_))), || {
-            format!("a CNAME beside an address is {clash:?}, not a conflict")
+        ensure(STEP, matches!(clash, Err(ProviderError::Conflict(_))), || match clash {
+            Ok(Outcome::Applied) => {
+                "The provider accepted a CNAME beside an address. It must report a conflict."
+                    .to_owned()
+            }
+            _ => format!(
+                "Given a CNAME beside an address, the provider {}. It must report a conflict.",
+                did(&clash)
+            ),
         })?;
         let address = self.stands(STEP, &address).await?;
 
@@ -149,7 +171,7 @@ impl Suite<'_> {
     async fn swap(&self, step: &'static str, old: &RecordSet, new: &RecordSet) -> Checked {
         self.all_applied(step, &[change(Some(old), None), change(None, Some(new))]).await?;
         let left = self.read(step, &old.key).await?;
-        ensure(step, left.is_none(), || format!("{left:?} is still there beside {}", new.key))
+        ensure(step, left.is_none(), || format!("{} is still there beside {}.", old.key, new.key))
     }
 
     pub(super) async fn says_what_is_not_there(&self) -> Checked {
@@ -165,11 +187,15 @@ impl Suite<'_> {
         };
         let told = |what: &str, error: Option<ProviderError>| -> Result<(), Broken> {
             ensure(STEP, error.as_ref().is_some_and(is_told), || {
-                format!("{what} a zone that does not exist ends with {error:?}")
+                let answer = error.map_or(Ok(Outcome::Applied), Err);
+                format!(
+                    "Given {what} a zone that does not exist, the provider {}. It must report `not-found`.",
+                    did(&answer)
+                )
             })
         };
         let read = self.provider.read(&zone, None, None).await;
-        told("reading", read.err())?;
+        told("a read of", read.err())?;
         let mut set = self.a("suite-a", &["192.0.2.1"])?;
         set.key.name = DomainName::in_zone("www", &zone).map_err(|error| broken(STEP, error))?;
         let changes = [change(None, Some(&set))];
@@ -178,6 +204,6 @@ impl Suite<'_> {
             Ok(results) => results.into_iter().find_map(Result::err),
             Err(error) => Some(error),
         };
-        told("changing", error)
+        told("a change in", error)
     }
 }

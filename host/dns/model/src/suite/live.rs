@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::{Broken, Checked, Report, Suite, broken, check_all};
+use super::contents::is_sample;
+use super::{Broken, Checked, Report, Suite, broken, check_all, ensure};
 use crate::{DnsProvider, DomainName, RecordKey, ZoneName};
 
 /// The label, directly below the zone's apex, under which the conformance suite writes its records with
@@ -35,23 +36,25 @@ impl Place {
 }
 
 /// Runs the DNS provider conformance suite, like [`run`](super::run). After each write, it waits the full time that the
-/// provider may need to show a change. It deletes its record sets even after a failed check. Once `is_stopped` returns
-/// true, the next write fails the suite.
+/// provider may need to show a change. It deletes its record sets even after a failed check. `may_write` gets the
+/// step before each write, and fails the suite by returning false.
 pub async fn run_live(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
     place: Place,
-    is_stopped: &(dyn Fn() -> bool + Sync),
+    may_write: &(dyn Fn(&'static str) -> bool + Sync),
 ) -> Result<Report, Broken> {
     const STEP: &str = "reads the zone";
     let unstoppable = Suite { settles: Duration::MAX, place, ..Suite::of(provider, zone).await? };
     if place == Place::Subtree {
         unstoppable.cleans_up().await?;
     } else if let Some(key) = unstoppable.own_keys(STEP).await?.first() {
-        let reason = format!("the suite would change {key}; delete it, or use another zone");
+        let reason = format!(
+            "The suite would change {key}. Use another zone, or add --clean if an earlier run has left it."
+        );
         return Err(broken(STEP, reason));
     }
-    let suite = Suite { caps: unstoppable.caps.clone(), is_stopped, ..unstoppable };
+    let suite = Suite { caps: unstoppable.caps.clone(), may_write, ..unstoppable };
     let mut checked = check_all(&suite).await;
     if let Err(violation) = &mut checked
         && let Err(Broken { message, .. }) = unstoppable.cleans_up().await
@@ -59,6 +62,29 @@ pub async fn run_live(
         violation.message += &format!("; records of the suite are left in the zone ({message})");
     }
     checked
+}
+
+/// Deletes the record sets that an interrupted run has left in an unused zone, and returns their keys. Deletes nothing
+/// if a set at the suite's names has a value that the suite does not write.
+pub async fn remove_leftovers(
+    provider: &dyn DnsProvider,
+    zone: &ZoneName,
+) -> Result<Vec<RecordKey>, Broken> {
+    const STEP: &str = "removes what an earlier run has left";
+    let suite = Suite { settles: Duration::MAX, ..Suite::of(provider, zone).await? };
+    let keys = suite.own_keys(STEP).await?;
+    for key in &keys {
+        let set = suite.existing(STEP, key).await?;
+        ensure(STEP, set.data.values.iter().all(|it| is_sample(&it.content)), || {
+            format!(
+                "{key} has values that are not the suite's, so nothing was removed. Use another zone."
+            )
+        })?;
+    }
+    for key in &keys {
+        suite.clear(STEP, key).await?;
+    }
+    Ok(keys)
 }
 
 impl Suite<'_> {

@@ -1,7 +1,9 @@
 //! Conformance checks of a set's values: adding, removing, changing the TTL, disabling and weighting.
 
-use super::{Checked, Suite, broken, ensure};
-use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, RecordSet};
+use super::{Checked, Suite, broken, did, ensure};
+use crate::{
+    AttributeType, AttributeValue, Attributes, Details, Outcome, ProviderError, RecordSet,
+};
 
 /// The two TTLs that the suite switches between. Both exceed the minimum TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
@@ -48,8 +50,8 @@ impl Suite<'_> {
         let is_kept = [first.data.ttl, second.data.ttl] == wanted;
         ensure(STEP, is_kept, || {
             format!(
-                "{wanted:?} were wanted, the zone has {} and {}",
-                first.data.ttl, second.data.ttl
+                "The TTLs {} and {} were written, and the zone had {} and {}.",
+                wanted[0], wanted[1], first.data.ttl, second.data.ttl
             )
         })?;
         // A TTL of 0 must either be kept, or be raised to the TTL that the provider's `normalize` reports.
@@ -95,7 +97,7 @@ impl Suite<'_> {
                 }
                 ensure(STEP, with(expected).are_met_by(read.attributes(address)), || {
                     format!(
-                        "`{name}` should be {expected:?}, and the record has [{}]",
+                        "`{name}` should be \"{expected}\", and the record has [{}]",
                         read.attributes(address)
                     )
                 })?;
@@ -135,7 +137,13 @@ impl Suite<'_> {
         }
         let normal = self.try_normal(STEP, std::slice::from_ref(&set)).await?;
         if normal.iter().flatten().any(|it| it.data.values.iter().any(|it| it.weight.is_none())) {
-            return Err(broken(STEP, format!("{} loses its weights in {normal:?}", set.key)));
+            return Err(broken(
+                STEP,
+                format!(
+                    "The provider declares weights, but drops those of {} when it normalizes the set.",
+                    set.key
+                ),
+            ));
         }
         self.create(STEP, &set).await?;
         set.data.values[0].weight = Some(5);
@@ -153,10 +161,16 @@ impl Suite<'_> {
         let answers = self.try_normal(step, std::slice::from_ref(set)).await?;
         match answers.as_slice() {
             [Err(ProviderError::Unsupported(_) | ProviderError::Invalid(_))] => Ok(()),
-            other => Err(broken(
-                step,
-                format!("{} asks for too much and normalizes to {other:?}", set.key),
-            )),
+            other => {
+                let answer =
+                    other.iter().find_map(|it| it.clone().err()).map_or(Ok(Outcome::Applied), Err);
+                let text = format!(
+                    "{} needs a feature that the provider does not declare, and the provider {}. It must report `unsupported`.",
+                    set.key,
+                    did(&answer)
+                );
+                Err(broken(step, text))
+            }
         }
     }
 }

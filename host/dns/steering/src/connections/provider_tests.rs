@@ -188,8 +188,8 @@ impl Connections {
         let running = Arc::clone(&run);
         let work = async move {
             let provider = Paced(&provider, &running.calls);
-            let is_stopped = || running.is_stopped.load(Relaxed);
-            let result = run_live(&provider, &zone, Place::Subtree, &is_stopped).await;
+            let may_write = |_| !running.is_stopped.load(Relaxed);
+            let result = run_live(&provider, &zone, Place::Subtree, &may_write).await;
             let recording = recorded().map(|exchanges| {
                 recording["exchanges"] = exchanges;
                 recording

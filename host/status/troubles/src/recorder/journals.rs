@@ -16,6 +16,8 @@ use portolan_steering_store::{History, keys};
 use portolan_timeline::{Entry, EntryKind, Fault, Ledger, StepKind};
 use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 
+use super::changes::sentence;
+
 /// One update of the timeline stops copying from other subsystems' event logs once it has this many entries. The
 /// remaining logs wait for the next update.
 const AT_ONCE: usize = 1_000;
@@ -301,8 +303,7 @@ fn changes(ledger: &mut Ledger, state: &State, keys: &[String]) -> Vec<Entry> {
         ledger.note_copied(space, prefix, Revision::ZERO, last);
     }
     let entries = changes.into_iter().map(|(_, it)| {
-        let summary = it.summary().map(|summary| format!(": {summary}")).unwrap_or_default();
-        let text = Message::verbatim(format!("{} {}{summary}", it.method, it.path));
+        let text = sentence(&it);
         Entry::new(it.at_ms, (EntryKind::Change, it.method.to_lowercase()), it.who, text)
     });
     entries.collect()
