@@ -31,7 +31,7 @@ def disconnect(response, **_):
 
 
 # What serde says of a wrong shape. For JSON Schema, 1.0 is an integer, and for the daemon it is not.
-WRONG_SHAPE = re.compile(r"unknown field|missing field|unknown variant|invalid type: (?!floating point)")
+WRONG_SHAPE = re.compile(r"unknown field|missing field|unknown value|invalid type: (?!floating point)")
 
 
 @schemathesis.check

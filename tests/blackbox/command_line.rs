@@ -18,6 +18,7 @@ mod replica_sets;
 mod saved_files;
 mod settings;
 mod sites;
+mod slips;
 mod tokens_in_clear;
 mod zone_files;
 

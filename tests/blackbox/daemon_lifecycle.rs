@@ -93,7 +93,7 @@ async fn a_wrong_configuration_is_refused_with_the_place() {
     for (config, parts) in [
         ("[raft]\nsnapshot_afer = 5\n", ["snapshot_afer", "snapshot_after"]),
         ("[raft]\nprofile = \"moon\"\n", ["moon", "lan"]),
-        ("listen = 5\n", ["socket address", "portolan.toml:1"]),
+        ("listen = 5\n", ["an IP address and a port", "portolan.toml:1"]),
     ] {
         let checked = Daemon::new(home.path(), 1).config(config).config_command("check");
         let said = String::from_utf8_lossy(&checked.stderr).into_owned();

@@ -23,8 +23,9 @@ const NOT_RUN: [(&str, &str); 3] = [
     ("make test", "it runs the tours"),
 ];
 
-/// A section that another test runs on several machines.
-const ELSEWHERE: (&str, &str) = ("README.md", three_machines::SECTION);
+/// The sections that other tests run, because they need several machines or a package registry.
+const ELSEWHERE: [(&str, &str); 2] = [three_machines::SECTION, POLICY];
+pub(crate) const POLICY: (&str, &str) = ("README.md", "Write a migration policy");
 
 /// How long to wait between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -63,7 +64,9 @@ macro_rules! tours {
 }
 
 tours! {
-    the_tour_of_the_readme("README.md", ["Quick start"], "");
+    the_tour_of_the_readme(
+        "README.md", ["Quick start", "Call it with curl", "Drop in a provider"], "echo an-id >ID; echo a-key >KEY"
+    );
     the_tour_of_keys(
         "docs/keys.md",
         ["One key", "Lists", "Transactions", "Watches", "Leases and locks", "The KV contract"], "make run"
@@ -197,6 +200,15 @@ fn read(page: &str) -> String {
     fs::read_to_string(format!("{ROOT}/{page}")).expect("read the page")
 }
 
+/// The commands of a section with one block, and what they print.
+pub(crate) fn shown_in((page, section): (&str, &str)) -> (String, String) {
+    let step = steps(&read(page))
+        .into_iter()
+        .find(|it| it.section == section)
+        .expect("the section has commands");
+    (step.commands, step.output.expect("the page shows what they print"))
+}
+
 /// Runs the commands `before`, and then those in the sections of a page. `PAGE#SECTION` is one of another page.
 fn follow(page: &str, sections: &[&str], before: &str) {
     let mut machine = Machine::start();
@@ -224,7 +236,7 @@ fn every_command_is_in_a_tour() {
         for step in steps(&read(&page)) {
             let Step { section, commands, .. } = &step;
             let mut tours = TOURS.iter().filter(|(of, _)| *of == page);
-            let is_elsewhere = (page.as_str(), section.as_str()) == ELSEWHERE;
+            let is_elsewhere = ELSEWHERE.contains(&(page.as_str(), section.as_str()));
             assert!(
                 commands.is_empty()
                     || is_elsewhere

@@ -13,6 +13,7 @@ use portolan_commands::{
     CA_VARIABLE, PASSWORD_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE, TOKEN_VARIABLE,
 };
 use portolan_consensus::Invitation;
+use portolan_types::messages::in_plain_words;
 use serde::Deserialize as _;
 use serde_json::Value as Json;
 use toml::de::{DeTable, DeValue, Deserializer};
@@ -128,7 +129,7 @@ impl Layers {
             .map_err(read)?;
         let wrong = |error: toml::de::Error| {
             let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
-            let reason = error.message().to_owned();
+            let reason = in_plain_words(error.message());
             ConfigError::File { path: path.to_owned(), line, column, reason }
         };
         let mut document = DeTable::parse(&text).map_err(wrong)?;
@@ -235,7 +236,7 @@ fn fits(path: &str, value: Value) -> Result<(), String> {
     put(&mut table, path, value);
     match table.try_into::<Config>() {
         Ok(_) => Ok(()),
-        Err(error) => Err(error.message().to_owned()),
+        Err(error) => Err(in_plain_words(error.message())),
     }
 }
 
@@ -243,7 +244,7 @@ fn parse(table: Table) -> Result<Config, ConfigError> {
     // This cannot fail, because every layer was checked against `Config` when it was added.
     table.try_into().map_err(|error: toml::de::Error| ConfigError::Value {
         source_: Source::Default,
-        reason: error.message().to_owned(),
+        reason: in_plain_words(error.message()),
     })
 }
 

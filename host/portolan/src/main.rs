@@ -21,6 +21,7 @@ use portolan_commands::session::terminal::print_error;
 use portolan_commands::session::{ClientError, Connection};
 use portolan_trace::Export;
 use portolan_types::Joined as _;
+use portolan_types::messages::in_plain_words;
 use prometheus::Registry;
 use serde_json::{Value, json};
 
@@ -71,14 +72,15 @@ fn run(command: Command, connection: &Connection) -> anyhow::Result<()> {
 /// Reports a wrong command line, or prints the help that it asks for.
 fn refuse(line: &[OsString], error: &clap::Error) -> ExitCode {
     let mut flags = line.iter().take_while(|word| *word != "--");
-    if !error.use_stderr() || !flags.any(|word| word == "--json") {
+    let (original, as_json) = (error.render().to_string(), flags.any(|word| word == "--json"));
+    let text = in_plain_words(&original);
+    if !error.use_stderr() || !as_json && text == original {
         error.exit();
     }
     // Keep only the first paragraph of clap's error, without the usage and the tips.
-    let text = error.render().to_string();
     let first = text.trim_start_matches("error: ").split("\n\n").next();
     let message = Vec::from_iter(first.unwrap_or_default().split_whitespace()).join(" ");
-    fail(&ClientError::Usage(message), true)
+    fail(&ClientError::Usage(message), as_json)
 }
 
 /// Maps an error to a `ClientError`, which decides the exit code. A configuration error exits like a usage error.

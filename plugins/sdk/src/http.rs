@@ -219,8 +219,12 @@ impl Response {
     }
 }
 
-/// The beginning of a text, on one line.
+/// The beginning of a text, on one line. Of a web page, as a proxy or a wrong address gives, only the title.
 fn excerpt(text: &str) -> String {
+    let title = text.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
+    if let Some((title, _)) = title.filter(|_| text.trim_start().starts_with('<')) {
+        return format!("a web page with the title \"{}\"", excerpt(title));
+    }
     let line = text.split_ascii_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(EXCERPT) {
         Some((end, _)) => format!("{}…", &line[..end]),

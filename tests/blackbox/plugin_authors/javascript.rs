@@ -3,12 +3,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use portolan_tests::binary;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
+use tokio::process::Command;
 
 use super::{make, printed};
 use crate::access::ran;
+use crate::tours;
 
 /// A new plugin, whose source is wrapped by the file of the same name in the folder `javascript`.
 struct Probed {
@@ -147,4 +150,22 @@ async fn a_policy_logs_and_stays_reproducible() {
     let calls = printed.matches(expected[1]).count();
     assert_eq!(printed.matches(expected[0]).count(), calls);
     assert_eq!(printed.matches("a policy has no clock").count(), 3 * calls);
+}
+
+#[tokio::test]
+#[ignore = "it installs a compiler from npm: `make examples`"]
+async fn the_policy_of_the_readme_builds_and_shows_its_plan() {
+    let (home, (commands, shown)) = (TempDir::new().unwrap(), tours::shown_in(tours::POLICY));
+    let path =
+        format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &commands]).current_dir(home.path()).env_remove("MAKEFLAGS");
+    bash.env("PATH", path).env("XDG_CACHE_HOME", home.path());
+    let said = printed(bash).await;
+    assert_eq!(
+        said.trim_end(),
+        shown,
+        "{}",
+        fs::read_to_string(home.path().join("mine/build.log")).unwrap()
+    );
 }

@@ -1,4 +1,4 @@
-//! The README's three machines, each in a network namespace of its own, and a stranger in a fourth one, who gains
+//! The manual's three machines, each in a network namespace of its own, and a stranger in a fourth one, who gains
 //! nothing. Whatever the stranger tries is in the log of a member.
 
 use std::collections::BTreeSet;
@@ -17,8 +17,8 @@ use super::machine::{FAILED, Machine};
 use super::{Step, read, steps};
 use crate::tls::{authority_key, copy, refuses};
 
-/// The section of the README with the commands.
-pub(super) const SECTION: &str = "Three machines";
+/// The page and the section with the commands.
+pub(super) const SECTION: (&str, &str) = ("docs/members.md", "Three machines");
 
 /// What stands for an invitation there.
 const INVITATION: &str = "portolan-invite-…";
@@ -63,7 +63,7 @@ struct Place {
 }
 
 impl Place {
-    /// Does what the README says.
+    /// Does what the manual says.
     async fn of_the_readme() -> Self {
         let network = Network::documented(STRANGER + 1);
         let machines = (0..=STRANGER).map(|host| Machine::on(&network, host));
@@ -77,9 +77,9 @@ impl Place {
         for machine in &mut place.machines {
             machine.run(TERMINALS);
         }
-        let readme = steps(&read("README.md"));
+        let page = steps(&read(SECTION.0));
         let mut used = 0;
-        for mut step in readme.into_iter().filter(|step| step.section == SECTION) {
+        for mut step in page.into_iter().filter(|step| step.section == SECTION.1) {
             if step.commands.contains(INVITATION) {
                 step.commands = step.commands.replace(INVITATION, &place.invitations[used]);
                 used += 1;

@@ -10,6 +10,7 @@ use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::StatusCode;
+use portolan_types::messages::in_plain_words;
 use portolan_types::text::{Kind, MAX_FIELD_BYTES, bounded_tree_bytes, decode};
 use portolan_types::{Objects, message};
 use schemars::JsonSchema;
@@ -211,7 +212,7 @@ fn reason_and_place(error: &serde_json::Error) -> (String, String) {
     let place = format!("line {} column {}", error.line(), error.column());
     let text = error.to_string();
     let reason = text.strip_suffix(&format!(" at {place}")).unwrap_or(&text);
-    (reason.to_owned(), place)
+    (in_plain_words(reason), place)
 }
 
 #[cfg(test)]
@@ -254,9 +255,9 @@ mod tests {
         assert_eq!(wrong.at.as_deref(), Some("line 1 column 8"));
         assert_eq!(
             wrong.message,
-            "unexpected JSON: invalid type: string \"1\", expected u8; expected {\"x\":0..255}"
+            "unexpected JSON: invalid type: string \"1\", expected a whole number from 0 to 255; expected {\"x\":0..255}"
         );
-        assert!(error("{\"x\":256}").message.contains("expected u8"));
+        assert!(error("{\"x\":256}").message.contains("expected a whole number from 0 to 255"));
         assert!(error("{\"y\":1}").message.contains("unknown field `y`, expected `x`"));
         assert!(error("{}").message.contains("missing field `x`"));
     }
@@ -275,7 +276,7 @@ mod tests {
     fn an_array_is_not_accepted_in_place_of_an_object() {
         let wrong = error("[1]");
         assert_eq!(wrong.status, StatusCode::UNPROCESSABLE_ENTITY);
-        assert!(wrong.message.contains("invalid type: sequence"), "{}", wrong.message);
+        assert!(wrong.message.contains("invalid type: a list"), "{}", wrong.message);
         assert!(parse::<(u8, Point)>(b"[1, {\"x\": 2}]", "").is_ok());
         assert!(parse::<(u8, Point)>(b"[1, [2]]", "").is_err());
     }

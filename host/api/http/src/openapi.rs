@@ -4,6 +4,7 @@
 //! from the same derives and attributes that serde reads.
 
 mod codes;
+mod descriptions;
 pub(crate) mod document;
 mod operation;
 mod schemas;

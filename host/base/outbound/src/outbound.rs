@@ -1,6 +1,5 @@
 //! HTTP clients that connect only to permitted addresses.
 
-use std::error::Error as StdError;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -192,12 +191,7 @@ pub fn why(error: reqwest::Error, timeout: Duration) -> Message {
             ms = timeout.as_millis()
         );
     }
-    let error = error.without_url();
-    let mut cause: &dyn StdError = &error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    Message::verbatim(cause)
+    Message::verbatim(portolan_types::messages::root_cause(&error.without_url()))
 }
 
 #[cfg(test)]

@@ -599,3 +599,5 @@ backup-skipped = 已跳过，因为{ $reason }；请扩容磁盘，或在 `backu
 cluster-failover-taken-back = { $addr } 应答太迟，其故障转移已被撤回
 status-stranger-may-get-writes = 已宕机：{ $reason }。客户端可能正在向那台服务器写入
 cluster-node-left-since-backup = {$addr} 在备份之后已离开集群，不会被改动；如果它属于这里，请重新添加
+node-password-is-wrong = 密码错误，或其用户不存在或已被禁用
+node-is-no-redis = 它不是 Redis 服务器

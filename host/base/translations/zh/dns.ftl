@@ -1011,3 +1011,5 @@ line-clients-get = 客户端得到{ $finding }
 adopt-server-fails = { $address } 未通过检查（{ $check }：{ $failure }），因此未保存任何内容
 verify-signatures-misdated = { $server } 上 { $zone } 的签名已过期或尚未生效，因此验证型解析器会拒绝其应答；请检查时钟
 import-json-many-values = 此 JSON 的某一部分所含的值远多于记录集应有的数量
+service-not-published = 它的记录目前还不能全部发布：{ $reason }
+adopt-site-left-behind = 站点 { $site } 不再是此域名的服务器，但仍然存在；如果没有其他用途，请用 `portolan site delete { $site }` 删除它

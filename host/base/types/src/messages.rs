@@ -20,6 +20,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::libraries::{in_plain_words, root_cause};
+
 /// The id of a message that concatenates parts, such as a list. Its argument `parts` holds the parts and their
 /// punctuation.
 pub const SEQUENCE: &str = "sequence";

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use portolan_commands::session::ClientError;
 use portolan_dns::suite::Broken;
 use portolan_dns::{ConnectError, ProviderError};
-use portolan_sandbox::{CallError, LoadError, SetupError};
+use portolan_sandbox::{BindingError, CallError, LoadError, SetupError};
 
 /// The placeholder name of the account that a plugin author's command builds from its flags. It appears in error
 /// messages.
@@ -44,8 +44,8 @@ pub enum AuthorError {
     #[error("{}", with_flags(.0))]
     Provider(ProviderError),
     /// A call into the plugin failed.
-    #[error(transparent)]
-    Call(#[from] CallError),
+    #[error("{}", of_call(.0))]
+    Call(CallError),
     /// An external program failed, and has already printed its own error.
     #[error("`{0}` has failed")]
     Program(String),
@@ -70,11 +70,26 @@ impl AuthorError {
     }
 }
 
-// This conversion is written by hand because `#[from]` would make the `ProviderError` the error's `source`, and it
+// These conversions are written by hand because `#[from]` would make the inner error the `source`, and it
 // would be printed twice.
 impl From<ProviderError> for AuthorError {
     fn from(error: ProviderError) -> Self {
         Self::Provider(error)
+    }
+}
+
+impl From<CallError> for AuthorError {
+    fn from(error: CallError) -> Self {
+        Self::Call(error)
+    }
+}
+
+fn of_call(error: &CallError) -> String {
+    match error {
+        CallError::Binding { error: BindingError::Settings { reason, .. }, .. } => {
+            reason.to_string()
+        }
+        error => error.to_string(),
     }
 }
 

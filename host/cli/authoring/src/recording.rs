@@ -5,6 +5,7 @@ use std::path::Path;
 
 use portolan_dns::ZoneName;
 use portolan_sandbox::Exchange;
+use portolan_types::ToMessage as _;
 use portolan_types::text::Kind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,8 @@ impl Recording {
 
 pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T, AuthorError> {
     let read = portolan_types::text::read(file, Kind::Json);
-    let read = read.and_then(|text| Ok(serde_json::from_str(&text)?));
+    let read = read.and_then(|text| {
+        serde_json::from_str(&text).map_err(|it| std::io::Error::other(it.to_message()))
+    });
     read.map_err(AuthorError::file("read", file))
 }

@@ -420,6 +420,12 @@ impl NodeConnections {
         if is_password || error.kind() == ErrorKind::AuthenticationFailed {
             self.links.lock().remove(&node.addr);
             return NodeError::Password(match node.password {
+                Some(_) if error.kind() == ErrorKind::AuthenticationFailed => {
+                    message!(
+                        "node-password-is-wrong",
+                        "it is wrong, or its user is missing or disabled"
+                    )
+                }
                 Some(_) => text,
                 None => message!(
                     "node-no-password-given",
@@ -435,7 +441,7 @@ impl NodeConnections {
             ErrorKind::UnexpectedReturnType => NodeError::InvalidReply(text),
             ErrorKind::Parse => {
                 self.links.lock().remove(&node.addr);
-                NodeError::InvalidReply(text)
+                NodeError::InvalidReply(message!("node-is-no-redis", "it is not a Redis server"))
             }
             _ => {
                 self.links.lock().remove(&node.addr);

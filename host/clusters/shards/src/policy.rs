@@ -1,8 +1,8 @@
 //! The interface to migration policies, and its implementation by installed plugins.
 
 use async_trait::async_trait;
-use portolan_sandbox::Plugins;
 use portolan_sandbox::migration::{Budget, NoPolicy, Plan, Snapshot};
+use portolan_sandbox::{BindingError, CallError, Plugins};
 use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
 
@@ -68,7 +68,12 @@ impl Policies for Plugins {
         self.prepare(policy).await;
         let policy = self.policy(policy, binding)?;
         let valid = policy.validate(settings).await;
-        valid.map_err(|error| PolicyFailure::Settings(error.to_message()))
+        valid.map_err(|error| match error {
+            CallError::Binding { error: BindingError::Settings { reason, .. }, .. } => {
+                PolicyFailure::Settings(reason)
+            }
+            error => PolicyFailure::Settings(error.to_message()),
+        })
     }
 
     async fn uses_statistics(&self, policy: &str, binding: &str) -> bool {

@@ -168,6 +168,15 @@ impl Adoption {
             ));
         }
         let Candidate { service, servers } = candidate;
+        let former = present.into_iter().flat_map(|it| before.sites_of(&it.document));
+        notes.extend(former.filter(|it| !service.runs_at(&it.code)).map(|it| {
+            message!(
+                "adopt-site-left-behind",
+                "the site {site} is no longer a server of this name, but still exists; if nothing else needs it, \
+                 remove it with `portolan site delete {site}`",
+                site = it.code
+            )
+        }));
         if let Some(check) = service.check.as_ref().filter(|_| spec.check.is_none()) {
             notes.extend(default_check::weakness(check));
             notes.extend(default_check::shallowness(check, &spec.name));

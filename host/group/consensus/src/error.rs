@@ -108,7 +108,7 @@ pub enum Error {
         ids: Vec<MemberId>,
     },
     /// A membership without voters.
-    #[error("a group needs at least one voter; name the ids of the voters")]
+    #[error("a group needs at least one voter, and this would leave it none")]
     #[message("group-needs-least-one-voter")]
     EmptyMembership,
     /// The id belongs to a member with another address.

@@ -117,11 +117,13 @@ fn variables_take_the_type_of_their_option() {
 fn an_invalid_variable_is_reported_with_its_expected_type() {
     let error = sentence(from_variables(&[("PORTOLAN_ID", "three")]));
     assert!(
-        error.starts_with("PORTOLAN_ID: invalid type: string \"three\", expected u64"),
+        error.starts_with(
+            "PORTOLAN_ID: invalid type: string \"three\", expected a whole number, not below 0"
+        ),
         "{error}"
     );
     let error = sentence(from_variables(&[("PORTOLAN_LISTEN", "localhost")]));
-    assert!(error.starts_with("PORTOLAN_LISTEN: invalid socket address"), "{error}");
+    assert!(error.starts_with("PORTOLAN_LISTEN: write an IP address and a port"), "{error}");
     let error = sentence(from_variables(&[("PORTOLAN_RAFT_PROFILE", "moon")]));
     assert!(error.contains("expected `lan` or `wan`"), "{error}");
 }
@@ -171,7 +173,10 @@ fn an_error_in_the_file_is_shown_with_line_and_column() {
     let error = sentence(from_file("id = 1\ndata = \n"));
     assert!(error.starts_with("portolan.toml:2:"), "{error}");
     let error = sentence(from_file("[raft]\nlog_keep = \"many\""));
-    assert_eq!(error, "portolan.toml:2:12: invalid type: string \"many\", expected u64");
+    assert_eq!(
+        error,
+        "portolan.toml:2:12: invalid type: string \"many\", expected a whole number, not below 0"
+    );
     let error = sentence(from_file("raft = 3"));
     assert!(error.starts_with("portolan.toml:1:"), "{error}");
     let error = load(Some(Path::new("/nowhere/portolan.toml")), [], vec![]).unwrap_err();

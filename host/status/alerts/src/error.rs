@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use portolan_types::messages::in_plain_words;
 use portolan_types::{Message, ToMessage};
 use serde_path_to_error::Error as PathError;
 
@@ -28,6 +29,6 @@ impl<E: Display> From<PathError<E>> for WebhookError {
             root if root == "." => String::new(),
             path => path,
         };
-        Self::new(at, Message::verbatim(error.into_inner()))
+        Self::new(at, Message::verbatim(in_plain_words(&error.into_inner().to_string())))
     }
 }

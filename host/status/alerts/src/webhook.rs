@@ -618,7 +618,7 @@ mod tests {
             (with("secret", json!("set")), "secret: there is none stored"),
             (with("secret", json!("")), "secret: is empty"),
             (with("format", json!("slack")), "secret: signs messages to dingtalk"),
-            (with("format", json!("teams")), "format: unknown variant"),
+            (with("format", json!("teams")), "format: unknown value"),
             (with("template", json!("{sumary}")), "template: has the placeholder {sumary}"),
             (with("template", json!({"a": ["{x}"]})), "template.a[0]: has the placeholder"),
             (with("template", json!(1)), "template: a template is a text"),

@@ -264,15 +264,14 @@ impl Guard {
         }
     }
 
-    /// Converts a failed send to an `HttpError` that lists its causes. The top-level error text is omitted, because it
-    /// may contain the URL's query.
+    /// Converts a failed send to an `HttpError` with its innermost cause. The top-level error text is omitted,
+    /// because it may contain the URL's query.
     fn failed(&self, hop: &Hop, error: &SendError) -> HttpError {
         let (kind, error): (fn(Message) -> HttpError, _) = match error {
             SendError::Invalid(error) => (HttpError::Invalid, error),
             SendError::NotConnected(error) => (HttpError::NotSent, error),
             SendError::Interrupted(error) => (HttpError::Interrupted, error),
         };
-        let mut causes = Vec::new();
         let mut cause = error.source();
         while let Some(error) = cause {
             if let Some(refused) = error.downcast_ref::<NotPublic>() {
@@ -281,11 +280,10 @@ impl Guard {
             if let Some(error) = error.downcast_ref::<TunnelError>() {
                 return self.no_tunnel(&origin(&hop.url), error);
             }
-            causes.push(error.to_string());
             cause = error.source();
         }
-        causes.dedup();
-        kind(message!("{url}: {causes}", url = origin(&hop.url), causes = causes.join(": ")))
+        let cause = error.source().map(portolan_types::messages::root_cause).unwrap_or_default();
+        kind(message!("{url}: {cause}", url = origin(&hop.url)))
     }
 
     /// Computes an HMAC, a hash or a signature with credentials. This counts against the plugin call's limits.

@@ -89,7 +89,7 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     let Outline { export, manifest, imports } = outline(component)?;
     Ok(Inspected {
         export,
-        schema: Schema::compile(&manifest.settings)?,
+        schema: Schema::compile(&manifest.name, &manifest.settings)?,
         manifest,
         imports,
         digest: digest(component),

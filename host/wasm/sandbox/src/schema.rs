@@ -5,6 +5,7 @@
 
 mod defaults;
 mod setting;
+mod wording;
 
 use jsonschema::{PatternOptions, Validator};
 use portolan_types::{Message, message};
@@ -28,12 +29,14 @@ const MAX_BROKEN_DEFAULTS: usize = 8;
 
 /// A compiled settings schema.
 pub(crate) struct Schema {
+    /// The name of the plugin, for errors.
+    plugin: String,
     source: Value,
     validator: Validator,
 }
 
 impl Schema {
-    pub(crate) fn compile(schema: &Value) -> Result<Self, LoadError> {
+    pub(crate) fn compile(plugin: &str, schema: &Value) -> Result<Self, LoadError> {
         expanded(schema, schema, 0, &mut 0).map_err(|reason| {
             LoadError::Manifest(message!("plugin-settings", "`settings` {reason}"))
         })?;
@@ -46,7 +49,7 @@ impl Schema {
                     "`settings` is no JSON Schema: {error}"
                 ))
             })?;
-        Ok(Self { source: schema.clone(), validator })
+        Ok(Self { plugin: plugin.to_owned(), source: schema.clone(), validator })
     }
 
     /// Fills in the defaults and validates the settings. Returns the completed settings, or the first error. Null
@@ -75,15 +78,18 @@ impl Schema {
             match defaults.at(&path) {
                 Some(default) if broken.len() < MAX_BROKEN_DEFAULTS => broken.push(default),
                 _ if self.validator.is_valid(&given) => return Ok(given),
-                _ => return Err(unfit(&path, Message::verbatim(reason))),
+                _ => return Err(unfit(&path, reason)),
             }
         }
     }
 
     /// The JSON pointer of the first invalid value in the settings, and the reason.
-    fn first_error(&self, settings: &Value) -> Option<(String, String)> {
+    fn first_error(&self, settings: &Value) -> Option<(String, Message)> {
         let error = self.validator.validate(settings).err()?;
-        Some((error.instance_path().to_string(), error.to_string()))
+        Some((
+            error.instance_path().to_string(),
+            wording::reason(&self.plugin, &self.source, &error),
+        ))
     }
 }
 
@@ -127,7 +133,7 @@ mod tests {
     use super::*;
 
     fn completed(schema: &Value, given: Value) -> Value {
-        Schema::compile(schema).unwrap().complete(&given).unwrap()
+        Schema::compile("demo", schema).unwrap().complete(&given).unwrap()
     }
 
     #[test]
@@ -173,7 +179,8 @@ mod tests {
             "inner": { "default": {}, "properties": { "bad": { "minimum": 1, "default": 0 }, "good": { "default": 2 } } },
         }});
         assert_eq!(completed(&schema, json!({})), json!({ "good": 1, "inner": { "good": 2 } }));
-        let own_mistake = Schema::compile(&schema).unwrap().complete(&json!({ "good": "x" }));
+        let own_mistake =
+            Schema::compile("demo", &schema).unwrap().complete(&json!({ "good": "x" }));
         let error = own_mistake.unwrap_err().to_string();
         assert!(error.contains("settings /good"), "{error}");
 
@@ -203,22 +210,56 @@ mod tests {
             "required": ["server"],
             "additionalProperties": false,
         });
-        let schema = Schema::compile(&schema).unwrap();
+        let schema = Schema::compile("demo", &schema).unwrap();
         assert!(schema.complete(&json!({ "server": "localhost" })).is_ok());
         let error = schema.complete(&json!({ "server": 7 })).unwrap_err().to_string();
-        assert!(error.contains("settings /server") && error.contains("string"), "{error}");
+        assert!(error.contains("settings /server") && error.contains("must be text"), "{error}");
         assert!(schema.complete(&json!({})).unwrap_err().to_string().contains("server"));
         assert!(schema.complete(&json!([])).is_err());
     }
 
     #[test]
+    fn a_slip_in_the_settings_is_told_in_plain_words() {
+        let schema = json!({
+            "$defs": {"peer": {"properties": {"port": {"type": "integer", "minimum": 1}}, "additionalProperties": false}},
+            "properties": {"url": {"pattern": "^http", "description": "The server, such as http://a."}, "peer": {"$ref": "#/$defs/peer"}},
+            "required": ["url"],
+            "additionalProperties": false,
+        });
+        let schema = Schema::compile("demo", &schema).unwrap();
+        let with = |peer| json!({"url": "http://a", "peer": peer});
+        for (given, expected) in [
+            (json!({}), "demo needs the setting url"),
+            (json!({"url": "http", "uri": 1}), "demo has no setting uri. It has peer, url."),
+            (with(json!({"prot": 1})), "demo has no setting peer.prot. It has peer.port."),
+            (
+                with(json!({"port": "x"})),
+                "the setting peer.port of demo must be a whole number, not \"x\"",
+            ),
+            (
+                with(json!({"port": 0})),
+                "the setting peer.port of demo is wrong: 0 is less than the minimum of 1",
+            ),
+            (
+                json!({"url": "a"}),
+                "the setting url of demo cannot be \"a\". The server, such as http://a.",
+            ),
+        ] {
+            let Err(BindingError::Settings { reason, .. }) = schema.complete(&given) else {
+                panic!("{given} passes")
+            };
+            assert_eq!(reason.as_str(), expected);
+        }
+    }
+
+    #[test]
     fn schema_cannot_use_external_references_or_lookahead() {
         let remote = json!({ "$ref": "http://127.0.0.1:9/schema.json" });
-        assert!(Schema::compile(&remote).is_err());
+        assert!(Schema::compile("demo", &remote).is_err());
         let file = json!({ "$ref": "file:///etc/hostname" });
-        assert!(Schema::compile(&file).is_err());
+        assert!(Schema::compile("demo", &file).is_err());
         let backtracking = json!({ "properties": { "a": { "pattern": "(?=a)b" } } });
-        assert!(Schema::compile(&backtracking).is_err());
+        assert!(Schema::compile("demo", &backtracking).is_err());
     }
 
     #[test]
@@ -230,7 +271,7 @@ mod tests {
                     "$ref": "#/$defs/a" }),
             json!({ "properties": { "a": { "$dynamicRef": "#" } }, "not": { "$ref": "#" } }),
         ] {
-            if let Ok(schema) = Schema::compile(&schema) {
+            if let Ok(schema) = Schema::compile("demo", &schema) {
                 let _ = schema.complete(&json!({ "a": { "a": {} } }));
             }
         }

@@ -8,7 +8,8 @@ use portolan_api_types::resource::NoOptions;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{Attributes, DomainName, InvalidField, ServiceName, ZoneName};
 use portolan_lines::{Service, Target as ServiceTarget};
-use portolan_types::{Message, Revision, ToMessage as _};
+use portolan_shards::ShardsError;
+use portolan_types::{Message, Revision, ToMessage as _, message};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -112,7 +113,23 @@ impl Managed for ServiceResource {
     }
 
     async fn warning(state: &DesiredState, view: &Self::View) -> Option<Message> {
-        state.steering.health.obstacle_of(&view.service)
+        let reason = match &view.service.target {
+            ServiceTarget::Cluster(it) => {
+                let found = state.shards.inventory.cluster(&it.namespace, &it.cluster, false).await;
+                found
+                    .err()
+                    .filter(|it| matches!(it, ShardsError::NotFound(_)))
+                    .map(|it| it.to_message())
+            }
+            _ => view.trouble.clone().filter(|_| view.served_by.is_empty()),
+        };
+        let unpublished = reason.map(|reason| {
+            message!(
+                "service-not-published",
+                "not all of its records can be published yet: {reason}"
+            )
+        });
+        unpublished.or_else(|| state.steering.health.obstacle_of(&view.service))
     }
 
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {

@@ -6,6 +6,7 @@ use std::mem;
 use serde_json::{Map, Value, json};
 
 use super::codes;
+use super::descriptions::EVERYDAY;
 use super::operation::Operation;
 use super::schemas::Schemas;
 use super::simplify::simplify;
@@ -58,6 +59,7 @@ pub(crate) fn document(table: &[(&str, Vec<Route>)]) -> Value {
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "tags": Vec::from_iter(table.iter().map(|(tag, _)| json!({"name": tag}))),
+        "x-everyday": EVERYDAY,
         "paths": paths,
         "components": {
             "schemas": schemas,

@@ -7,6 +7,7 @@ use portolan_access::{Scope, Verb};
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 
+use super::descriptions;
 use super::schemas::Schemas;
 
 const JSON: &str = "application/json";
@@ -112,6 +113,10 @@ impl<'a> Operation<'a> {
             describe(&mut operation);
         }
         let Self { mut json, parameters, failures, .. } = operation;
+        if let Some(text) = descriptions::of(&endpoint.id()) {
+            let parts = [Some(text), json["description"].as_str()].into_iter().flatten();
+            json["description"] = Vec::from_iter(parts).join("\n\n").into();
+        }
         if let Some(example) = &endpoint.example
             && let Some(Value::Object(content)) = json.pointer_mut("/requestBody/content")
         {

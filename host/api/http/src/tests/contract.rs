@@ -45,7 +45,7 @@ async fn a_refused_write_is_err_with_the_reason_in_a_header() {
     for (body, status, reason) in [
         ("{\"Put\":", 400, "malformed JSON: EOF while parsing a value (at line 1 column 7)"),
         ("{\n\"Put\" 5}", 400, "(at line 2 column 7)"),
-        (r#"{"Get":{"key":"a"}}"#, 422, "unknown variant `Get`, expected `Put` or `Del`"),
+        (r#"{"Get":{"key":"a"}}"#, 422, "unknown value `Get`, expected `Put` or `Del`"),
         (r#"{"Put":{"key":"a","value":5}}"#, 422, "invalid type: integer `5`, expected a string"),
         (
             r#"{"Put":{"key":"a","value":5}}"#,
@@ -108,7 +108,7 @@ async fn an_invalid_membership_change_is_refused_with_its_reason() {
         ("/change-membership", "[1,", 400, "malformed JSON"),
         ("/add-learner", "[2]", 422, "expected [<id>, \"<host>:<port>\"]"),
         ("/add-learner", "[2, \"127.0.0.1\"]", 422, "the port is missing"),
-        ("/add-learner", "[-2, \"127.0.0.1:1\"]", 422, "expected u64"),
+        ("/add-learner", "[-2, \"127.0.0.1:1\"]", 422, "expected a whole number, not below 0"),
     ] {
         let (found, answer) = json_of(daemon.call("POST", path, body).await);
         assert_eq!(found, status, "{path} {body}");

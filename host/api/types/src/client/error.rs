@@ -96,12 +96,16 @@ impl CallError {
     pub(crate) fn refused(status: StatusCode, body: &str) -> Self {
         let (code, message, original) = match serde_json::from_str(body) {
             Ok(ErrorReply { error }) => {
-                let message = match error.at {
-                    Some(at) => format!("{} (at {at})", error.message),
-                    None => error.message.to_string(),
-                };
+                let message = sentence(&error.message, error.at.as_deref());
                 (error.code, message, Some(error.message))
             }
+            Err(_) if matches!(status.as_u16(), 404 | 405 | 501) => (
+                None,
+                format!(
+                    "the server answered {status}, and not as Portolan does; check the address"
+                ),
+                None,
+            ),
             Err(_) => (None, format!("the server answered {status}"), None),
         };
         Self::Refused {
@@ -112,6 +116,27 @@ impl CallError {
             // client's output.
             message: message.replace('\n', "\\n").replace('\t', "\\t"),
         }
+    }
+}
+
+/// An error's message with the field that it is about, as the command line shows them.
+fn sentence(message: &Message, at: Option<&str>) -> String {
+    let Some(at) = at else {
+        return message.to_string();
+    };
+    let id = message.id().unwrap_or_default();
+    let lacks_credential = id.starts_with("dns-is-missing") || id == "plugin-credential-is-missing";
+    let lacks_subject = ["is ", "has ", "must ", "does "].iter().any(|it| message.starts_with(it));
+    match (at.strip_prefix("credentials."), message.datum("name")) {
+        (Some(name), _) if lacks_credential => {
+            format!("{message}. Add --credential-file {name}=FILE.")
+        }
+        (_, Some(name)) if id == "plugin-setting-needed" && at == "settings" => {
+            format!("{message}. Add --setting {name}=VALUE.")
+        }
+        _ if id.starts_with("plugin-setting-") => message.to_string(),
+        _ if lacks_subject => format!("`{at}` {message}"),
+        _ => format!("{message} (at {at})"),
     }
 }
 

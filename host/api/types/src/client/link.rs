@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use portolan_types::HANDLER_TIME;
+use portolan_types::messages::root_cause;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response, Url};
@@ -127,9 +128,10 @@ impl Link {
         } else if is_untrusted(error) {
             distrust(true)
         } else {
-            root_cause(error).to_string()
+            root_cause(error)
         };
-        let cause = root_cause(error).downcast_ref::<io::Error>();
+        let mut causes = std::iter::successors(error.source(), |&it| it.source());
+        let cause = causes.find_map(|it| it.downcast_ref::<io::Error>());
         let is_port_closed = cause.is_some_and(|it| it.kind() == io::ErrorKind::ConnectionRefused);
         CallError::Unreachable { server: self.base.clone(), reason, is_port_closed }
     }
@@ -230,13 +232,4 @@ fn redirects() -> Policy {
         }
         Policy::default().redirect(attempt)
     })
-}
-
-/// The innermost cause, which has the useful message.
-fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause
 }

@@ -66,7 +66,7 @@ impl Run for CreateCluster {
         let call = api::create_cluster(&cluster.namespace, &body);
         let create = done(session, call, format!("cluster {cluster} is created"));
         super::namespace::within(session, &cluster.namespace, create).await?;
-        if replicas == 1 {
+        if replicas <= 1 {
             session.note(&format!(
                 "warning: no shard has a replica, so none can fail over. Add one to each with `portolan node add {cluster} \
                  SHARD HOST:PORT`. --replicas counts the nodes of a shard, including its master."

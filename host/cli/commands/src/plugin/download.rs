@@ -2,8 +2,6 @@
 //!
 //! Only the command line downloads. A daemon receives the bytes, so a client cannot make it fetch an arbitrary URL.
 
-use std::error::Error;
-use std::iter;
 use std::time::Duration;
 
 use portolan_api_types::client::is_loopback;
@@ -115,9 +113,7 @@ impl WebFile {
     }
 
     fn broken(&self, error: reqwest::Error) -> ClientError {
-        let error = error.without_url();
-        let causes = iter::successors(Some(&error as &dyn Error), |&error| error.source());
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = portolan_types::messages::root_cause(&error.without_url());
         match cause.contains("UnknownIssuer") {
             true => self.failed(
                 "its certificate is not publicly trusted; name the file of its authority in SSL_CERT_FILE",

@@ -183,7 +183,7 @@ async fn the_suite_leaves_a_live_zone_as_it_was() {
             ..State::default()
         })));
         let broken =
-            suite::run_live(&provider, &zone(), suite::Place::Zone, &|| false).await.unwrap_err();
+            suite::run_live(&provider, &zone(), suite::Place::Zone, &|_| true).await.unwrap_err();
         assert_eq!(broken.step, step, "{broken}");
         assert_eq!(provider.service.0.lock().records, records);
     }
@@ -201,8 +201,8 @@ async fn suite_restores_a_live_zone_wherever_it_is_stopped() {
             ..State::default()
         })));
         let asked = AtomicUsize::new(0);
-        let is_stopped = || asked.fetch_add(1, Relaxed) >= writes;
-        let result = suite::run_live(&provider, &zone(), suite::Place::Subtree, &is_stopped).await;
+        let may_write = |_| asked.fetch_add(1, Relaxed) < writes;
+        let result = suite::run_live(&provider, &zone(), suite::Place::Subtree, &may_write).await;
         assert_eq!(provider.service.0.lock().records, records);
         match result {
             Ok(_) => return assert!(writes > 40, "{writes}"),

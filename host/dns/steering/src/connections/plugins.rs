@@ -131,11 +131,15 @@ fn connect_with(
         BindingError::Settings { path, reason } => {
             refuse(format!("settings{}", path.trim().replace('/', ".")), reason)
         }
-        BindingError::MissingCredential { name, description } => refuse(
-            format!("credentials.{name}"),
+        BindingError::MissingCredential { name: credential, description } => refuse(
+            format!("credentials.{credential}"),
             match description.as_str() {
-                "" => message!("dns-is-missing-2", "is missing"),
-                _ => message!("dns-is-missing", "is missing ({description})"),
+                "" => message!("dns-is-missing-2", "{name} needs {credential}"),
+                _ => message!(
+                    "dns-is-missing",
+                    "{name} needs {credential}",
+                    description = description
+                ),
             },
         ),
     })?;

@@ -107,7 +107,7 @@ async fn wrong_bindings_are_refused_with_the_field() {
         (json!({"plugin": "twin", "hosts": ["ftp://x"]}), "hosts[0]", "ftp"),
         (json!({"plugin": "twin", "zones": ["a..b"]}), "zones[0]", "empty"),
         (json!({"plugin": "twin", "zones": ["a.b", "A.b."]}), "zones[1]", "twice"),
-        (json!({"plugin": "twin", "settings": []}), "settings", "expected a map"),
+        (json!({"plugin": "twin", "settings": []}), "settings", "expected an object"),
         (json!({"plugin": "twin", "credentials": {"k": ""}}), "credentials.k", "empty"),
         (
             json!({"plugin": "twin", "credentials": {"k": "set"}}),

@@ -151,6 +151,8 @@ fn documents(entry: &AuditEntry) -> Vec<(&'static str, &str)> {
     });
     let mut named = Vec::from_iter(named);
     named.dedup();
+    // A name's sites and provider are only its means.
+    named.sort_by_key(|it| it.0 != "service");
     named
 }
 
@@ -208,7 +210,7 @@ mod tests {
                 "POST",
                 "dns/failover",
                 vec![("site/a", &new), ("service/www", &new)],
-                "requested `failover` for the site a, the service www",
+                "requested `failover` for the service www, the site a",
             ),
         ] {
             let path = format!("/api/v1/{path}");

@@ -131,7 +131,7 @@ async fn source_with_an_untrusted_certificate_is_rejected() {
     let urls = [&one, &two].map(|stub| format!("https://localhost:{}/", stub.address.port()));
 
     let error = v4(private_sources(&urls)).await.unwrap_err().to_string();
-    assert!(error.contains("invalid peer certificate"), "{error}");
+    assert!(error.contains("an authority that is not trusted"), "{error}");
     assert!(one.asked().is_empty() && two.asked().is_empty());
 
     let both = directory.path().join("both.pem");
