@@ -164,7 +164,7 @@ endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp, outage and servers (these need root), verify, lines, sentinel, sites, postgres, everyday, history, idle, counts or
+## isp, outage and servers (these need root), verify, lines, sentinel, sites, postgres, everyday, history, idle, resharding, counts or
 ## packaged. `BENCH=pause` and `BENCH=stall` (needs root) take an hour each, and run only on request.
 bench: packages guests $(if $(findstring packaged,$(or $(BENCH),packaged)),packaged)
 	@tests/setup.sh all; tests/setup.sh bench

@@ -42,6 +42,7 @@ mod plugins;
 mod probe;
 mod queries;
 mod report;
+mod resharding;
 mod restart;
 mod rounds;
 mod secure;
@@ -111,7 +112,7 @@ struct Arguments {
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
             "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites", "postgres",
-            "outage", "servers", "counts", "packaged",
+            "outage", "servers", "resharding", "counts", "packaged",
         ],
     )]
     operations: Vec<Operation>,
@@ -235,6 +236,7 @@ async fn measure(part: Operation, directory: &Path, arguments: &Arguments, repor
         Operation::Sites => others.extend(sites::measure(directory, quick).await),
         Operation::Outage => others.extend(outage::measure(directory, quick).await),
         Operation::Servers => others.extend(servers::measure(directory, quick).await),
+        Operation::Resharding => others.extend(resharding::measure(quick, arguments.rounds).await),
         Operation::Counts => others.extend(counts::measure(directory).await),
         Operation::Packaged => others.extend(packaged::measure(directory, arguments).await),
         Operation::Stall => {

@@ -6,6 +6,7 @@
 mod farm;
 mod haproxy;
 mod installation;
+mod other_kinds;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -109,6 +110,7 @@ async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeM
     verdicts.push(at_most(what, 0.0, false_alarms(&installation).await as f64));
     drop(installation);
     verdicts.push(beside_haproxy(farm, names, Scheme::Http, ours_us).await);
+    times_ms.extend(other_kinds::apply_ms(farm, names).await);
     times_ms
 }
 

@@ -72,6 +72,8 @@ pub(crate) enum Operation {
     Outage,
     /// Thousands of servers are checked, beside HAProxy, in a network namespace. It needs root.
     Servers,
+    /// A scale-out beside the servers' own tools. The row at a distance needs root.
+    Resharding,
     /// The instructions and allocations of a write and a read, under callgrind.
     Counts,
     /// The size and the rates of the packaged program.

@@ -253,3 +253,52 @@ async fn a_failed_attempt_leaves_no_slot_open_of_which_no_key_has_moved() {
         assert!(!view.contains('['), "{view}");
     }
 }
+
+/// Three shards of two nodes, whose only member stands still while it has several slots of a migration open.
+async fn several_open() -> (Scene, u64) {
+    let mut scene = Scene::new(&RedisOptions::new(Flavour::Redis7), 3, 2).await;
+    scene.write(10_000).await;
+    scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+    scene.probed().await;
+    let id = scene.migrate(json!({"target": 1, "slot": "0-5000"})).await[0];
+    eventually("several slots are open", async || {
+        scene.daemon().pause();
+        let open = scene.nodes[0].call(&["CLUSTER", "NODES"]).await.text().matches("->-").count();
+        if open < 2 {
+            scene.daemon().resume();
+        }
+        (open >= 2).then_some(()).ok_or(open)
+    })
+    .await;
+    (scene, id)
+}
+
+#[tokio::test]
+async fn nothing_is_lost_when_the_leader_or_a_master_dies_while_several_slots_are_open() {
+    for master in [None, Some(0), Some(2)] {
+        let (mut scene, id) = several_open().await;
+        match master {
+            None => {
+                scene.group.kill9_all();
+                scene.group.restart_all().await;
+            }
+            Some(master) => {
+                scene.nodes[master + 1].caught_up_with(&scene.nodes[master]).await;
+                scene.nodes[master].kill();
+                scene.daemon().resume();
+                scene.is_master(master / 2, master + 1).await;
+                scene.nodes[master].restart().await;
+            }
+        }
+        let has_ended = async || {
+            let job = scene.job(id).await?;
+            // The death of the target stops the migration, because its last step was not confirmed.
+            if job["state"] == "failed" && master == Some(2) {
+                scene.answers(200, "POST", &format!("/migrations/{id}/resume"), json!({})).await;
+            }
+            (job["state"] == "done").then_some(()).ok_or(job.to_string())
+        };
+        scene.until("the migration is done", has_ended).await;
+        assert_eq!(scene.missing().await, 0, "{master:?}\n{}", scene.story().await);
+    }
+}

@@ -135,7 +135,7 @@ async fn a_restored_group_follows_a_shard_and_slots_that_are_newer_than_its_back
     let mut scene = Scene::new(&options, 2, 1).await;
     restore_after(&mut scene, async |scene| {
         let added = RedisServer::start(options.clone()).await;
-        portolan(&scene.group, &format!("shard add ns/c {}", added.addr())).await;
+        portolan(&scene.group, &format!("shard create ns/c --nodes {}", added.addr())).await;
         scene.nodes.push(added);
         portolan(&scene.group, "migrate ns/c 0-999 --to 2 --wait").await;
     })
@@ -166,7 +166,13 @@ async fn a_node_that_somebody_has_added_to_a_redis_cluster_is_adopted() {
     let addr = added.addr();
     let (host, port) = addr.rsplit_once(':').unwrap();
     assert_eq!(scene.nodes[0].call(&["CLUSTER", "MEET", host, port]).await.error(), None);
-    Remedy::of(VersionConflict, &scene.group.members[0], "--adopt").await.works().await;
+    scene
+        .until("an event names the command", async || {
+            let story = scene.story().await;
+            story.contains("`portolan cluster sync NS/NAME --adopt`").then_some(()).ok_or(story)
+        })
+        .await;
+    portolan(&scene.group, "cluster sync ns/c --adopt").await;
     scene.nodes.push(added);
     assert_eq!(scene.shown(2).await["role"], "master");
     scene.write(20).await;

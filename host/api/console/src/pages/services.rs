@@ -1,11 +1,16 @@
 //! The pages of services: the DNS names that clients connect to.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::clusters::clusters_of;
 use super::editors::SERVICE;
 use super::{PROVIDERS, Page, SITES, page};
 use crate::url::encode;
+
+/// How many sites the table of a service's lines has room for, as `most` in `parts/lines.html`.
+const SITE_COLUMNS: usize = 8;
 
 pub(super) static PAGES: &[Page] = &[
     Page {
@@ -30,7 +35,6 @@ pub(super) static PAGES: &[Page] = &[
             "dns/service.html",
             &[
                 SERVICE,
-                SITES,
                 PROVIDERS,
                 ("servers", "/api/v1/dns/services/{name}/servers"),
                 ("availability", "/api/v1/availability?kind=service&name={name}"),
@@ -63,5 +67,20 @@ fn dependencies(answers: &Value) -> Vec<(String, String)> {
     let resource = service["target"]["resource"].as_str().or(service["follow_resource"].as_str());
     let resource = resource
         .map(|it| ("resource".to_owned(), format!("/api/v1/site-resources/{}", encode(it))));
-    cluster.into_iter().chain(resource).collect()
+    let sites = shown_sites(service)
+        .map(|it| (format!("site {it}"), format!("/api/v1/dns/sites/{}", encode(it))));
+    cluster.into_iter().chain(resource).chain(sites).collect()
+}
+
+/// The sites that can get a column on a service's page: all of them, or of many only those that serve a line.
+fn shown_sites(service: &Value) -> impl Iterator<Item = &str> {
+    fn values(map: &Value) -> impl Iterator<Item = &Value> {
+        map.as_object().into_iter().flat_map(|it| it.values())
+    }
+    let owners =
+        values(&service["served_by"]).flat_map(values).filter_map(|it| it["sites"].as_array());
+    let serving = BTreeSet::from_iter(owners.flatten().filter_map(Value::as_str));
+    let all = Vec::from_iter(service["health"].as_object().into_iter().flat_map(|it| it.keys()));
+    let are_few = all.len() <= SITE_COLUMNS;
+    all.into_iter().map(String::as_str).filter(move |it| are_few || serving.contains(it))
 }

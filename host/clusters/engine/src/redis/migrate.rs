@@ -8,10 +8,8 @@
 use std::time::Duration;
 
 use portolan_types::message;
-use tokio::time::Instant;
 
 use super::atomic::AtomicMigrations;
-use super::key_by_key::SLICE;
 use super::view::GossipView;
 use super::{Redis, databases};
 use crate::contents::Method;
@@ -165,17 +163,11 @@ impl Redis {
         {
             return Ok(Stopped::NotYet);
         }
-        // A slot that is partly moved is completed: some of its keys are already at the target.
+        // Open slots are completed: some of their keys may already be at the target.
         let (source, target) = self.both_views(transfer).await?;
         let open = open_slots(transfer, &source, &target);
-        let deadline = Instant::now() + SLICE;
-        for slot in open.iter() {
-            self.move_slot(transfer, slot, &source, &target, deadline).await?;
-            if Instant::now() > deadline {
-                return Ok(Stopped::NotYet);
-            }
-        }
-        Ok(Stopped::Yes)
+        let has_ended = open.is_empty() || self.key_by_key(transfer, &open).await?.moved == open;
+        Ok(if has_ended { Stopped::Yes } else { Stopped::NotYet })
     }
 
     async fn poll_atomic(

@@ -1,0 +1,221 @@
+//! What is sent to the two masters for a group of slots in each stage of its move.
+
+use std::time::Duration;
+
+use redis::{Cmd, Value, from_redis_value_ref};
+use tokio::time::Instant;
+
+use super::count_keys;
+use super::group::{Batch, KEYS_AT_ONCE, Slot};
+use crate::info::databases;
+use crate::link::command;
+use crate::migration::Transfer;
+use crate::names::NodeId;
+use crate::node::{NodeAccess, NodeError};
+use crate::redis::Redis;
+use crate::redis::contents::memory_usage;
+use crate::redis::open_slots::set_slot;
+
+/// The minimum and maximum timeout of `MIGRATE`, during which the source serves no client. The timeout grows with the
+/// batch's size, because a target that receives a huge key does not answer until it has the whole key.
+const SILENCE_MS: (u64, u64) = (1_500, 20_000);
+const BYTES_PER_MS: u64 = 8 << 10;
+/// The error code with which `MIGRATE` fails if the target node already has one of the keys.
+const BUSY_KEY: &str = "BUSYKEY";
+/// Part of the error that a migration's source node returns when it is told to give up a slot that still has keys.
+const HAS_KEYS: &str = "still hold keys";
+
+/// What has become of the keys of a group.
+pub(super) struct Sent {
+    pub(super) keys: u64,
+    /// Whether the source has no key of the group any more, in any database.
+    pub(super) is_empty: bool,
+    /// How long a `MIGRATE` took on average, if any was needed.
+    pub(super) pace: Option<Duration>,
+}
+
+/// The stages of one time slice of a transfer.
+pub(super) struct Stages<'a> {
+    pub(super) redis: &'a Redis,
+    pub(super) transfer: &'a Transfer,
+    /// The target's IP address.
+    pub(super) host: String,
+    pub(super) deadline: Instant,
+}
+
+impl Stages<'_> {
+    /// Lists and measures the first keys of each slot. This precedes the opening, so that slots are open for less time.
+    pub(super) async fn measure(&self, mut group: Vec<Slot>) -> Result<Vec<Slot>, NodeError> {
+        let mut filled = Vec::from_iter(group.iter_mut().filter(|it| it.keys > 0));
+        let lists = self.list(0, &Vec::from_iter(filled.iter().map(|it| it.number))).await?;
+        let listed = Vec::from_iter(lists.iter().map(Vec::len));
+        for ((slot, batch), listed) in
+            filled.iter_mut().zip(self.batches(0, lists).await?).zip(listed)
+        {
+            slot.measured(batch, listed);
+        }
+        Ok(group)
+    }
+
+    pub(super) async fn open(&self, group: &[Slot]) -> Result<(), NodeError> {
+        let Transfer { source, source_id, target, target_id, .. } = self.transfer;
+        self.set_slots(target, numbers(group, |it| !it.at_target), "IMPORTING", source_id).await?;
+        self.set_slots(source, numbers(group, |it| it.at_source), "MIGRATING", target_id).await
+    }
+
+    /// Moves the keys of an open group. For a big slot, it stops at the deadline.
+    pub(super) async fn empty(&self, group: &[Slot]) -> Result<Sent, NodeError> {
+        let (slots, began) = (numbers(group, |it| it.at_source), Instant::now());
+        let batches =
+            Vec::from_iter(group.iter().map(|it| &it.batch).filter(|it| !it.keys.is_empty()));
+        let (mut keys, mut is_empty) = (0, slots.is_empty());
+        for (at, batch) in batches.iter().enumerate() {
+            let counted = if at + 1 == batches.len() { &slots[..] } else { &[] };
+            is_empty = self.migrate(batch, counted).await?;
+            keys += batch.keys.len() as u64;
+        }
+        let pace = began.elapsed().checked_div(batches.len() as u32);
+        let is_late =
+            |keys| keys > 0 && group.iter().any(|it| it.is_big) && Instant::now() > self.deadline;
+        while !is_empty && !is_late(keys) {
+            let Some(batch) = self.next_batch(&slots).await? else {
+                is_empty = true;
+                break;
+            };
+            is_empty = self.migrate(&batch, &slots).await?;
+            keys += batch.keys.len() as u64;
+        }
+        Ok(Sent { keys, is_empty, pace })
+    }
+
+    /// Tells the target and then the source that an emptied group belongs to the target. Returns false if the source has
+    /// found keys after all, which the next time slice moves.
+    pub(super) async fn hand_over(&self, group: &[Slot]) -> Result<bool, NodeError> {
+        let Transfer { source, target, target_id, .. } = self.transfer;
+        self.set_slots(target, numbers(group, |it| !it.at_target), "NODE", target_id).await?;
+        match self.set_slots(source, numbers(group, |_| true), "NODE", target_id).await {
+            Err(NodeError::Refused(reason)) if reason.contains(HAS_KEYS) => Ok(false),
+            answer => answer.map(|()| true),
+        }
+    }
+
+    async fn set_slots(
+        &self,
+        node: &NodeAccess,
+        slots: Vec<u16>,
+        state: &str,
+        other: &NodeId,
+    ) -> Result<(), NodeError> {
+        match Vec::from_iter(slots.into_iter().map(|slot| set_slot(slot, state, other))) {
+            commands if commands.is_empty() => Ok(()),
+            commands => self.redis.links.run(node, commands).await,
+        }
+    }
+
+    /// The first keys of each slot in a database of the source.
+    async fn list(&self, database: u32, slots: &[u16]) -> Result<Vec<Vec<Vec<u8>>>, NodeError> {
+        let list = |slot: &u16| {
+            command(&["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), &KEYS_AT_ONCE.to_string()])
+        };
+        match slots {
+            [] => Ok(Vec::new()),
+            _ => {
+                self.redis
+                    .links
+                    .within(&self.transfer.source, database, Vec::from_iter(slots.iter().map(list)))
+                    .await
+            }
+        }
+    }
+
+    /// The first batch out of each list of keys.
+    async fn batches(
+        &self,
+        database: u32,
+        lists: Vec<Vec<Vec<u8>>>,
+    ) -> Result<Vec<Batch>, NodeError> {
+        let commands = Vec::from_iter(lists.iter().flatten().map(|key| memory_usage(key)));
+        let count = commands.len();
+        let sizes = match count {
+            0 => Vec::new(),
+            _ => match self.redis.links.within(&self.transfer.source, database, commands).await {
+                // If the user may not run `MEMORY USAGE`, move one key at a time, as if each were huge.
+                Err(NodeError::Refused(_)) => vec![Some(u64::MAX); count],
+                sizes => sizes?,
+            },
+        };
+        let mut sizes = sizes.into_iter();
+        let batch = |keys: Vec<_>| {
+            let own = Vec::from_iter(sizes.by_ref().take(keys.len()));
+            Batch::of(database, keys, &own)
+        };
+        Ok(lists.into_iter().map(batch).collect())
+    }
+
+    /// Some keys that are left in open slots, from any database.
+    async fn next_batch(&self, slots: &[u16]) -> Result<Option<Batch>, NodeError> {
+        let keyspace = self.redis.ask::<String>(&self.transfer.source, &["INFO", "keyspace"]);
+        let (info, mut lists) = tokio::try_join!(keyspace, self.list(0, slots))?;
+        let (mut others, mut database) = (databases(&info).into_iter().filter(|it| *it > 0), 0);
+        loop {
+            if let Some(keys) = lists.into_iter().find(|it| !it.is_empty()) {
+                return Ok(self.batches(database, vec![keys]).await?.pop());
+            }
+            let Some(other) = others.next() else {
+                return Ok(None);
+            };
+            (database, lists) = (other, self.list(other, slots).await?);
+        }
+    }
+
+    /// Moves a batch. Returns whether that has certainly left the slots `counted` empty, which the same request finds out.
+    async fn migrate(&self, batch: &Batch, counted: &[u16]) -> Result<bool, NodeError> {
+        let Transfer { source, target, .. } = self.transfer;
+        let patience_ms = SILENCE_MS.0.saturating_add(batch.bytes / BYTES_PER_MS).min(SILENCE_MS.1);
+        let ends = [source.addr.clone(), target.addr.clone()];
+        let _batch = self.redis.batches.begin(ends, Duration::from_millis(patience_ms));
+        let mut migrate = Cmd::new();
+        migrate
+            .arg("MIGRATE")
+            .arg(&self.host)
+            .arg(target.addr.port())
+            .arg("")
+            .arg(batch.database)
+            .arg(patience_ms);
+        match (&target.username, &target.password) {
+            (Some(username), Some(password)) => {
+                migrate.arg("AUTH2").arg(username).arg(password.as_str());
+            }
+            (None, Some(password)) => {
+                migrate.arg("AUTH").arg(password.as_str());
+            }
+            (_, None) => {}
+        }
+        let send = async |options: &[&str]| {
+            let mut commands = vec![migrate.clone()];
+            commands[0].arg(options).arg("KEYS").arg(&batch.keys);
+            commands.extend((!counted.is_empty()).then(|| command(&["INFO", "keyspace"])));
+            commands.extend(counted.iter().copied().map(count_keys));
+            self.redis.slow_links.within::<Vec<Value>>(source, batch.database, commands).await
+        };
+        // Try without `REPLACE` first: after a timeout, the keys may arrive much later, and must not overwrite newer
+        // values then.
+        let answers = match send(&[]).await {
+            Err(NodeError::Refused(reason)) if reason.contains(BUSY_KEY) => {
+                send(&["REPLACE"]).await?
+            }
+            sent => sent?,
+        };
+        let [_, info, counts @ ..] = &answers[..] else {
+            return Ok(false);
+        };
+        let has_no_other =
+            |info: String| databases(&info).into_iter().all(|it| it == batch.database);
+        Ok(from_redis_value_ref(info).is_ok_and(has_no_other)
+            && counts.iter().all(|it| *it == Value::Int(0)))
+    }
+}
+
+fn numbers(group: &[Slot], is_wanted: fn(&Slot) -> bool) -> Vec<u16> {
+    group.iter().filter(|it| is_wanted(it)).map(|it| it.number).collect()
+}
