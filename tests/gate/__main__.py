@@ -1,6 +1,7 @@
-"""Runs Portolan's checks. The Makefile and .ci/run call it; CONTRIBUTING.md describes the tiers."""
+"""Runs Portolan's checks. The Makefile and .ci/run call it; the README beside this file describes it."""
 
 import argparse
+import json
 import os
 import sys
 import time
@@ -25,9 +26,9 @@ LOGS = ROOT / "target/gate"
 BASE_VARIABLE = "GATE_BASE"
 
 
-def finish(outcomes: list[Outcome], not_run: list[str]) -> int:
+def finish(outcomes: list[Outcome], not_run: list[str], due: list[str] | None = None) -> int:
     cache.trim(cache.folder() / "build", cache.limit_bytes())
-    print("\n".join(report.summary(outcomes, not_run, LOGS.relative_to(ROOT))), flush=True)
+    print("\n".join(report.summary(outcomes, not_run, LOGS.relative_to(ROOT), due)), flush=True)
     return 0 if all(outcome.passed for outcome in outcomes) else 1
 
 
@@ -53,7 +54,7 @@ def gate(base: str | None) -> int:
 
     left = schedule.run_in_time(due, run_more, lambda: time.monotonic() - began, passes.is_cold())
     passes.record_waits(left)
-    return finish(outcomes, [*skipped, *schedule.describe(left)])
+    return finish(outcomes, [*skipped, *schedule.describe(left)], [it.suite.name for it in left])
 
 
 def main() -> int:
@@ -67,6 +68,7 @@ def main() -> int:
     changed.add_argument("--base", help="the commit to compare with [the upstream branch, or else HEAD]")
     copied = commands.add_parser("in-cache", help="a command, in the cache's copy of this checkout")
     copied.add_argument("words", nargs=argparse.REMAINDER)
+    commands.add_parser("list", help="the lints and suites, as JSON for the jobs of a workflow")
     commands.add_parser("trim", help="bring the cache below its limit")
     arguments = parser.parse_args()
 
@@ -87,6 +89,9 @@ def main() -> int:
             return check([suites.BY_NAME[name] for name in arguments.names], load_passes() if in_cache else None)
         case "check":
             return check(touched.stages(ROOT, arguments.base))
+        case "list":
+            print(json.dumps([it.name for it in [*suites.LINTS, *suites.CORE, *suites.OTHERS]]))
+            return 0
         case "in-cache":
             os.environ[BASE_VARIABLE] = changes.latest_base(ROOT) or ""
             return mirror.run(ROOT, cache.folder() / "checkout", arguments.words)

@@ -52,7 +52,8 @@ def cause(outcome: Outcome) -> str:
     return one_line(error[0] if error else text[-MESSAGE_CHARACTERS:])
 
 
-def summary(outcomes: list[Outcome], skipped: list[str], logs: Path) -> list[str]:
+def summary(outcomes: list[Outcome], skipped: list[str], logs: Path, due: list[str] | None = None) -> list[str]:
+    """`due` names the suites that there was no time for. It is None if the run has not chosen its suites itself."""
     lines = ["", f"{'stage':<18}{'wall s':>8}{'CPU s':>8}{'tests':>7}  result"]
     tests: list[Case] = []
     failures: list[str] = []
@@ -74,4 +75,7 @@ def summary(outcomes: list[Outcome], skipped: list[str], logs: Path) -> list[str
     else:
         shown = failures
     passed = sum(it.failure is None for it in tests)
-    return [*lines, "", *shown, f"The output of each stage is in {logs}.", f"{passed} passed, {len(failures)} failed"]
+    verdict = f"{passed} passed, {len(failures)} failed"
+    if due is not None:
+        verdict += f"; these suites stay due: {' '.join(due)}" if due else "; no suite stays due"
+    return [*lines, "", *shown, f"The output of each stage is in {logs}.", verdict]

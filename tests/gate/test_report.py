@@ -33,6 +33,11 @@ def test_a_failed_test_is_named_with_its_message(tmp_path):
     assert lines[-1] == "1 passed, 1 failed"
 
 
+def test_the_last_line_says_whether_suites_stay_due():
+    assert summary([], [], Path("logs"), [])[-1] == "0 passed, 0 failed; no suite stays due"
+    assert summary([], [], Path("logs"), ["dns", "api"])[-1] == "0 passed, 0 failed; these suites stay due: dns api"
+
+
 def test_any_number_of_failures_fits_into_the_last_hundred_lines(tmp_path):
     lines = ended(tmp_path, [failing(tmp_path, 500)])
     assert len(lines) < 100
