@@ -1,18 +1,19 @@
 //! What happens to a move while its keys travel, and what the masters show meanwhile.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use portolan_tests::{Flavour, RedisServer, eventually};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::dataset::{Dataset, KEY_BYTES};
+use crate::dataset::{Batch, Dataset, KEY_BYTES};
 use crate::defects::Defect;
 use crate::memory::info_figures;
 use crate::operator::Move;
 use crate::oracle::Stop;
 use crate::scenario::Disturbance;
-use crate::slots::{Claims, range};
+use crate::slots::{Claims, Slots, range};
 use crate::testbed::Testbed;
 
 /// How long a move is watched when it must not go on. This is longer than the pause that a rate limit puts between steps.
@@ -148,7 +149,7 @@ async fn stop(
     })
 }
 
-/// Cuts the target's master off from its replica, and returns how many old keys the target gets nevertheless.
+/// Cuts the target's master off from its replica, and returns the old keys of the slots that only the master gets.
 async fn cut_link(
     testbed: &Testbed,
     dataset: &Dataset,
@@ -165,7 +166,14 @@ async fn cut_link(
     }
     sleep(WATCH).await;
     let moved = Claims::of(testbed).await.moved_since(&before);
-    dataset.keys_in(&(&moved & &moving.incoming[&target]))
+    // A step that reached the replica just before the cut may change its owner only after it.
+    let copied = BTreeSet::from_iter(nodes[1].keys().await);
+    let mut unconfirmed = &moved & &moving.incoming[&target];
+    unconfirmed.retain(|slot| {
+        let slot = Slots::from([*slot]);
+        dataset.within(&slot).flat_map(Batch::keys).any(|key| !copied.contains(&key))
+    });
+    dataset.keys_in(&unconfirmed)
 }
 
 /// Kills the master of a shard, waits for its successor, and removes the dead node. Returns its address.

@@ -42,7 +42,7 @@ impl Redis {
         let lost = SlotSet::from(Vec::from_iter(
             join_all(Vec::from_iter(asked)).await.into_iter().flatten().flatten(),
         ));
-        self.forget_owners(replica, &lost).await
+        self.forget_owners(replica, view, lost).await
     }
 
     /// Tells a replica, before its promotion, that the source of a migration no longer owns the slots that it has sent to
@@ -66,16 +66,32 @@ impl Redis {
             Some(supposed.without(&theirs.me().slots))
         });
         for slots in join_all(Vec::from_iter(asked)).await.into_iter().flatten() {
-            self.forget_owners(replica, &slots).await?;
+            self.forget_owners(replica, view, slots).await?;
         }
         Ok(())
     }
 
     /// Makes a node forget who owns these slots.
-    async fn forget_owners(&self, node: &NodeAccess, slots: &SlotSet) -> Result<(), NodeError> {
-        for range in slots.ranges() {
+    async fn forget_owners(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        mut slots: SlotSet,
+    ) -> Result<(), NodeError> {
+        while let Some(range) = slots.ranges().first().copied() {
             let (first, last) = (range.first().to_string(), range.last().to_string());
-            self.execute(node, &["CLUSTER", "DELSLOTSRANGE", &first, &last]).await?;
+            slots = match self.execute(node, &["CLUSTER", "DELSLOTSRANGE", &first, &last]).await {
+                // Gossip or a concurrent topology update was quicker for some slots, and the node refuses the whole range.
+                Err(NodeError::Refused(reason)) if reason.contains("already unassigned") => {
+                    let now = self.view_of(node, &view.me().id).await?;
+                    let left = slots.common(&now.served()).without(&now.me().slots);
+                    if left == slots {
+                        return Err(NodeError::Refused(reason));
+                    }
+                    left
+                }
+                answer => answer.map(|()| slots.without(&range.into()))?,
+            };
         }
         Ok(())
     }

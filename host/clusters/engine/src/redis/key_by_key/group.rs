@@ -69,8 +69,10 @@ pub(super) fn width_for(pace: Duration) -> usize {
     (GROUP_TIME.as_micros() / pace.as_micros().max(1)).clamp(WIDTH.0, WIDTH.1) as usize
 }
 
-/// Takes the next group: the first slot, and the following ones that fit beside it.
+/// Takes the next group: the first slot, and the following ones that fit beside it. Empty slots at the front are a group
+/// of their own, so that they do not stay open if the target refuses the keys behind them.
 pub(super) fn take_group(slots: &mut VecDeque<Slot>, width: usize) -> Vec<Slot> {
+    let width = if slots.front().is_some_and(|it| it.keys == 0) { 0 } else { width };
     let (mut filled, mut keys, mut bytes) = (0, 0, 0_u64);
     let fitting = slots.iter().take(SLOTS_AT_ONCE).take_while(|it| {
         (filled, keys, bytes) = (
@@ -102,10 +104,10 @@ mod tests {
     #[test]
     fn a_group_is_as_wide_as_the_distance_allows_and_a_big_slot_is_alone() {
         let slot = |keys| Slot { keys, is_big: keys > KEYS_AT_ONCE, ..Slot::default() };
-        let mut slots = VecDeque::from([30, 0, 0, 30, 30, 5_000, 600, 600].map(slot));
+        let mut slots = VecDeque::from([0, 0, 30, 0, 0, 30, 30, 5_000, 600, 600].map(slot));
         let width = width_for(Duration::from_millis(5));
         let groups = std::iter::repeat_with(|| take_group(&mut slots, width).len());
-        assert_eq!(Vec::from_iter(groups.take(6)), [4, 1, 1, 1, 1, 0]);
+        assert_eq!(Vec::from_iter(groups.take(7)), [2, 4, 1, 1, 1, 1, 0]);
         assert_eq!((width, width_for(Duration::from_micros(300))), (2, 16));
     }
 }
