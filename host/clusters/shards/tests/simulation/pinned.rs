@@ -1,7 +1,7 @@
 //! Rare situations in which the controller or an oracle has failed, each with a seed that plays it.
 //!
 //! A change of the controller's timing can make a seed play something else. With `PORTOLAN_SEEDS=1000`, the test then
-//! names a seed that can take its place.
+//! names a seed that can take its place. For a fault during a migration, add `PORTOLAN_SEED=1000000`.
 
 use portolan_engine::simulated::Release;
 
@@ -72,15 +72,15 @@ const REDIS: &[(Release, u64, &str, Story)] = &[
         &["$a takes over shard * from $b, which", "no $b is mended", "$a: Cut(", "no $a is mended", "$b is mended"]),
     (Release::Redis7, 636, "a former source loses the end of its log",
         &["$a <- CLUSTER SETSLOT * MIGRATING", "migration-done", "$a restarts*loses Some(LogTail", "$a restarts"]),
-    (Release::Redis7, 197, "a source restarts with a marked slot",
+    (Release::Redis7, 1_000_001, "a source restarts with a marked slot",
         &["$a <- CLUSTER SETSLOT * MIGRATING", "no migration-done", "$a restarts"]),
     (Release::Redis7, 129, "a master restarts in the middle of its handover",
         &["the operator asks for a failover of shard $s", "no the failover of shard $s", "$a restarts", "+100 masterauth held"]),
-    (Release::Redis7, 8_451, "a replaced master returns with old keys of migrated slots",
+    (Release::Redis7, 1_000_002, "a replaced master returns with old keys of migrated slots",
         &["is_clustered: true", "$a takes over shard $s from $b, which", "no $b is mended", "moved from shard $s", "$b is mended"]),
     (Release::Valkey8, 156, "replicas have copied a stranger, which then takes another address",
         &["has copied the server that runs", "the stranger gets"]),
-    (Release::Valkey8, 3_024, "the target of a migration freezes just as a slot arrives",
+    (Release::Valkey8, 1_000_073, "the target of a migration freezes just as a slot arrives",
         &["$a <- CLUSTER SETSLOT * IMPORTING", "no migration-done", "$a: Frozen"]),
     (Release::Valkey9, 1_774, "a replaced master goes on, and then restarts",
         &["$b: Cut(", "no $b is mended", "over shard * from $b", "$b is mended", "+2000 $b restarts"]),
@@ -133,6 +133,11 @@ fn rare_orders_of_faults_lose_no_write_of_kvrocks_unreported() {
 /// These seeds have failed in situations that they no longer play, and that no story describes.
 #[test]
 fn seeds_that_have_failed_pass() {
+    for (release, seed) in
+        [(Release::Redis7, 197), (Release::Redis7, 8_451), (Release::Valkey8, 3_024)]
+    {
+        assert_eq!(redis::run(release, seed, None).failure, None, "{seed}");
+    }
     for seed in [2_262, 4_068, 5_460] {
         assert_eq!(run_kvrocks(seed).1, None, "{seed}");
     }

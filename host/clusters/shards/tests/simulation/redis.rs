@@ -1,11 +1,13 @@
 //! The real controller and the real engines on simulated Redis and Valkey servers, in replica sets and in cluster mode.
 //!
-//! A seed chooses a `layout` and one of four scenarios:
+//! A seed chooses a `layout` and one of five scenarios:
 //!
 //! * `patience`: stalls and network cuts that are shorter than the default wait cause no failover and lose no write.
 //! * `faults`, with strangers: foreign servers get the addresses of nodes, and Portolan leaves them alone.
 //! * `faults`, without strangers: kills, restarts with less data, long stalls, address changes, requests, and changes
 //!   of the leader.
+//! * `faults`, beginning at an open slot: the same, but the first fault strikes an end of a migration whose slots have
+//!   just been opened. They stay open too briefly for chance to hit that moment.
 //! * `sentinels`: Portolan follows Sentinels that have a quorum, and ignores a single leftover one.
 //!
 //! The module `clients` writes all the time, and every run ends with the checks in `recovery` and `audit`. A seed
@@ -37,6 +39,8 @@ use crate::driver::Coverage;
 use crate::{has_failed, seeds, simulate};
 
 const SEEDS: u64 = 10;
+/// The first seed of the scenario that begins at an open slot. All later ones have it, too.
+const OPEN_SLOT_SEEDS: u64 = 1_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scenario {
@@ -44,12 +48,13 @@ enum Scenario {
     Strangers,
     Faults,
     Sentinels,
+    OpenSlot,
 }
 
 impl Scenario {
     fn of(seed: u64) -> Self {
         let all = [Self::Patience, Self::Strangers, Self::Faults, Self::Sentinels, Self::Faults];
-        all[seed as usize % all.len()]
+        if seed >= OPEN_SLOT_SEEDS { Self::OpenSlot } else { all[seed as usize % all.len()] }
     }
 }
 
@@ -85,8 +90,9 @@ pub(crate) fn run(release: Release, seed: u64, defect: Option<Defect>) -> Outcom
         stage.trace.note(format!("{scenario:?}: {:?}", stage.layout));
         match scenario {
             Scenario::Patience => patience::run(&stage, random).await,
-            Scenario::Strangers => faults::run(&stage, random, true).await,
-            Scenario::Faults => faults::run(&stage, random, false).await,
+            Scenario::Strangers | Scenario::Faults | Scenario::OpenSlot => {
+                faults::run(&stage, random, scenario).await
+            }
             Scenario::Sentinels => sentinels::run(&stage, random).await,
         }
         stage.end_tasks();
@@ -120,6 +126,15 @@ fn run_all(release: fn(u64) -> Release) {
             assert!(sum.get(what) > Some(&0), "no {what}");
         }
     }
+}
+
+#[test]
+fn no_harm_is_done_by_a_fault_at_an_open_slot() {
+    let failing = seeds(SEEDS).map(|it| OPEN_SLOT_SEEDS + it % OPEN_SLOT_SEEDS).filter(|seed| {
+        let outcome = run([Release::Redis7, Release::Valkey8][*seed as usize % 2], *seed, None);
+        has_failed(*seed, outcome.failure, &outcome.trace)
+    });
+    assert_eq!(Vec::from_iter(failing), [0; 0], "these seeds fail");
 }
 
 #[test]

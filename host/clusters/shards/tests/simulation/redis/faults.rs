@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_engine::simulated::{Cut, Damage, ServerId};
 use portolan_engine::{SlotRange, hash_slot};
@@ -12,6 +13,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
+use super::Scenario;
 use super::layout::one_of;
 use super::stage::{RedisStage, WARM_UP, up_to_ms};
 use super::strangers::{EMPTIED, Stranger};
@@ -42,13 +44,17 @@ struct Driver<'a> {
     stranger: Option<Stranger>,
 }
 
-pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng, has_stranger: bool) {
-    let mut stranger = has_stranger.then(|| Stranger::start(stage, &mut random));
+pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng, scenario: Scenario) {
+    let mut stranger =
+        (scenario == Scenario::Strangers).then(|| Stranger::start(stage, &mut random));
     stage.create(&mut random).await;
     let clients = clients::start(stage, &mut random);
     sleep(WARM_UP).await;
     stranger.iter_mut().for_each(|it| it.fill(stage, &mut random));
     let mut driver = Driver { stage, random, faults: BTreeMap::new(), stranger };
+    if scenario == Scenario::OpenSlot && stage.layout.shards > 1 {
+        driver.strike_open_slot().await;
+    }
     for _ in 0..STEPS {
         driver.step().await;
     }
@@ -92,6 +98,34 @@ impl Driver<'_> {
         }
         let most_ms = one_of(&mut self.random, &[100, 1_000, 4_000, 4_000, 14_000]);
         sleep(up_to_ms(&mut self.random, most_ms)).await;
+    }
+
+    /// Starts a migration, and strikes its target or its source as soon as that has marked a slot.
+    async fn strike_open_slot(&mut self) {
+        self.migrate();
+        let (stage, mark) = (self.stage, one_of(&mut self.random, &["IMPORTING", "MIGRATING"]));
+        let has_marked = |server: &&ServerId| {
+            let (lines, command) =
+                (stage.trace.lines.lock(), format!(" {server} <- CLUSTER SETSLOT"));
+            lines.iter().any(|it| it.contains(&command) && it.contains(mark))
+        };
+        let marked = async {
+            loop {
+                match stage.servers().iter().find(has_marked) {
+                    Some(server) => return *server,
+                    None => sleep(Duration::from_millis(1)).await,
+                }
+            }
+        };
+        // The migration is refused while a replica still gets its first copy.
+        let Ok(server) = tokio::time::timeout(Duration::from_secs(2), marked).await else {
+            return;
+        };
+        match self.random.random_ratio(1, 3) {
+            true => self.restart(server).await,
+            false => self.inflict(server),
+        }
+        sleep(up_to_ms(&mut self.random, 30_000)).await;
     }
 
     fn inflict(&mut self, server: ServerId) {

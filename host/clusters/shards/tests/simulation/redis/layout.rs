@@ -28,7 +28,8 @@ impl Layout {
     pub(super) fn choose(release: Release, scenario: Scenario, random: &mut StdRng) -> Self {
         use ConfigFile::{Absent, Generated, Rewritable};
         use Persistence::{AppendOnly, Nothing, Snapshots};
-        let is_clustered = scenario != Scenario::Sentinels && random.random();
+        let is_clustered =
+            scenario == Scenario::OpenSlot || scenario != Scenario::Sentinels && random.random();
         // The scenario of short stalls needs the long `cluster-node-timeout`: with a shorter one, the nodes would
         // replace a stalled master by themselves.
         let node_timeouts: &[_] = match scenario {
