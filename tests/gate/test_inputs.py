@@ -71,7 +71,8 @@ def test_a_file_that_no_suite_uses_reaches_only_the_tests_of_the_gate(reached, f
 
 def test_every_file_of_the_product_is_an_input_of_some_suite(graph, reached):
     product = [name for name in graph.files if name.startswith(("host/", "plugins/", "wit/"))]
-    assert [name for name in product if list(reached(name)) == ["gate"]] == ["host/clippy.toml"]
+    # The unit tests read the page and the build reads the settings, and every run of the gate has both.
+    assert [name for name in product if list(reached(name)) == ["gate"]] == ["host/README.md", "host/clippy.toml"]
 
 
 def test_every_pattern_names_a_file(graph):

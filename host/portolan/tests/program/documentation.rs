@@ -31,11 +31,14 @@ fn book() -> Vec<PathBuf> {
     folders.map(|it| pages_in(&root().join(it))).concat()
 }
 
-/// Every page of the documentation: the README and the pages beside it, the book, and the plugins' pages.
+/// Every page of the documentation: the README and the pages beside it, the book, and the pages for contributors and on plugins.
 fn pages() -> Vec<PathBuf> {
     let root = root();
     let plugins = root.join("plugins");
     let mut pages = [pages_in(&root), book()].concat();
+    pages.extend(
+        ["host/README.md", "tests/README.md", "tests/gate/README.md"].map(|it| root.join(it)),
+    );
     for folder in ["plugins", "wit", "examples/plugins"] {
         pages.extend(pages_in(&root.join(folder)));
     }
