@@ -1,5 +1,5 @@
-# Three commands matter: `make run`, `make check` and `make test`. tests/gate runs the checks, and suites.py there lists
-# them. All builds share a cache outside of the checkout: see .cargo/config.toml.
+# Three commands matter: `make run`, `make check` and `make test`. tests/tools/gate runs the checks, and suites.py there
+# lists them. All builds share a cache outside of the checkout: see .cargo/config.toml.
 
 # The plugins in Rust. The build of host/wasm/included finds them in the same way, and embeds them in the program.
 PLUGINS   := $(patsubst plugins/%/src/manifest.json,%,$(wildcard plugins/*/src/manifest.json))
@@ -10,7 +10,7 @@ WASM      := wasm32-wasip2
 FOR_WASM  := CARGO_BUILD_BUILD_DIR=$(CURDIR)/target RUSTC_WORKSPACE_WRAPPER= cargo
 # It is the first build of the gate, which must not mend a Cargo.lock that was not committed.
 AS_PLUGIN := --target $(WASM) --profile plugin $(if $(LINTED),--locked)
-GATE      := python3 -B tests/gate
+GATE      := python3 -B tests/tools/gate
 # The commit that `make upgrade-test` upgrades from: 0.4.0.
 LAST_RELEASE := 649e5de5
 # Those that are targets of their own. `make suite NAME=dns` runs any.
@@ -68,13 +68,13 @@ screenshots: console
 ## A loaded group of three of the last release, which is built from git, is upgraded one member at a time. `OLD=FILE`
 ## takes a ready program instead. The gate does not include it.
 upgrade-test: packages daemon
-	old=$(if $(OLD),$(abspath $(OLD)),$$(tests/last-release.sh $(LAST_RELEASE))) && PORTOLAN_OLD_BIN=$$old \
+	old=$(if $(OLD),$(abspath $(OLD)),$$(tests/tools/last-release.sh $(LAST_RELEASE))) && PORTOLAN_OLD_BIN=$$old \
 	  cargo test --workspace --test blackbox upgrades::rolling -- --ignored --nocapture
 
 ## `cargo install` builds the last commit in an empty home, and that program changes a record at PowerDNS. The gate does
 ## not include it.
 install-test: packages plugins
-	program=$$(tests/install.sh) && PORTOLAN_BIN=$$program \
+	program=$$(tests/tools/install.sh) && PORTOLAN_BIN=$$program \
 	  cargo test --workspace --test blackbox plugins_included::the_bare_program
 
 ## target/debug/portolan. With the whole workspace, so that all crates have the features that the tests need.
@@ -84,7 +84,7 @@ daemon: plugins
 
 ## The conformance suite of the providers, or of one: `make conformance PROVIDER=alidns`.
 conformance: packages go-plugins
-	$$(tests/nextest.sh) run --workspace --test conformance $(PROVIDER)
+	$$(tests/tools/nextest.sh) run --workspace --test conformance $(PROVIDER)
 
 ## Write docs/openapi.json and docs/reference anew, after a change of the API, a command or an option.
 openapi:
@@ -98,7 +98,7 @@ fuzz:
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
 ifeq ($(TARGETS),)
-	go=$$(tests/conda.sh go) && CGO_ENABLED=0 "$$go" -C plugins/westcn test -fuzz . -fuzztime $(or $(SECONDS),60)s
+	go=$$(tests/tools/conda.sh go) && CGO_ENABLED=0 "$$go" -C plugins/westcn test -fuzz . -fuzztime $(or $(SECONDS),60)s
 endif
 
 ## The reference of the SDK, in target/doc/portolan_plugin.
@@ -171,7 +171,7 @@ bench: packages guests $(if $(findstring packaged,$(or $(BENCH),packaged)),packa
 	RUSTC_WORKSPACE_WRAPPER= cargo build --locked --release -p portolan
 	RUSTC_WORKSPACE_WRAPPER= cargo build --release -p portolan-tests --bin bench
 ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
-	@GO=$$(tests/conda.sh go) || exit; export GO; \
+	@GO=$$(tests/tools/conda.sh go) || exit; export GO; \
 	mkdir -p target/examples; cd target/examples; for language in rust c go js js-fetch python; do \
 	  [ -d $$language ] || ../release/portolan plugin new --lang $$language $$language; \
 	  ../release/portolan plugin build $$language || exit; done
@@ -187,7 +187,7 @@ plugins: targets
 
 ## The provider in Go, into target/go-plugins. It is compiled once here, and not by each test that loads it.
 go-plugins: daemon
-	tests/go-plugins.sh
+	tests/tools/go-plugins.sh
 
 ## The plugins that misbehave in the tests. With the others, so that no dependency gets other features.
 guests: plugins
@@ -204,7 +204,7 @@ release: targets
 
 ## Each program of `make release` fails a name over with a plugin, on glibc 2.17. The other architecture runs under QEMU.
 release-test: packages
-	PYTHONPATH=tests/console tests/suite.sh release unshare --map-root-user --mount --net
+	PYTHONPATH=tests/interfaces/console tests/tools/suite.sh tests/packaging/release unshare --map-root-user --mount --net
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `FORMATS` chooses among deb, rpm, tar, image, chart and compose.
 package: packaged

@@ -58,14 +58,14 @@ install_kvrocks() {
     echo "KVROCKS=$KVROCKS is not the absolute path of a program" >&2
     exit 1
   fi
-  type -P kvrocks >/dev/null || tests/conda.sh kvrocks >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ] || skipped
+  type -P kvrocks >/dev/null || tests/tools/conda.sh kvrocks >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ] || skipped
 }
 
 # The Valkey from PyPI is built without TLS, and Debian's Redis is 7.0.
 install_newer_servers() {
   local server
   for server in valkey-server redis-server; do
-    tests/conda.sh $server >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
+    tests/tools/conda.sh $server >/dev/null || [ -z "${PORTOLAN_TESTS_STRICT:-}" ]
   done
 }
 
@@ -83,8 +83,8 @@ END
 
 case "${1:-}" in
   build) targets ;;
-  test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_newer_servers ;;
-  all) packages "$(cat tests/debian-tools.txt)" ;;
+  test) targets; packages "$(cat tests/tools/debian-packages.txt)"; install_kvrocks; install_newer_servers ;;
+  all) packages "$(cat tests/tools/debian-tools.txt)" ;;
   release) packages "binutils-aarch64-linux-gnu binutils-x86-64-linux-gnu busybox patchelf python3-venv qemu-user-static rpm umoci" ;;
   bench) packages "gdnsd haproxy iptables knot-module-geoip nginx-light valgrind" ;;
   skipped) skipped ;;

@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - id: list
         run: |
-          suites=$(python3 -B tests/gate list)
+          suites=$(python3 -B tests/tools/gate list)
           echo "suites=$suites" >>"$GITHUB_OUTPUT"
 
   suite:

@@ -16,7 +16,7 @@ use crate::plugin_trust::{ask, changed};
 
 const OPS: &str = "/api/v1/webhooks/ops";
 
-/// The notifier of `tests/hostile`, which does what its settings say.
+/// The notifier of `tests/plugins/hostile`, which does what its settings say.
 fn unruly() -> PathBuf {
     portolan_tests::built_component("sandbox-guest-notifier")
 }

@@ -194,7 +194,8 @@ async fn a_provider_of_version_0_1_0_takes_the_suite_live_and_from_a_recording()
     let (mut service, url, token) = service(Path::new(EXAMPLES)).await;
     let shell = [("XDG_CACHE_HOME", home.path().to_str().unwrap()), ("TOKEN", &token)];
     let portolan = async |line: String| ran(&line, &shell).await;
-    let plugin = concat!(env!("CARGO_MANIFEST_DIR"), "/conformance/frozen-0.1.0/example.wasm");
+    let plugin =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/plugins/conformance/frozen-0.1.0/example.wasm");
     let tape = home.path().join("tape.json").display().to_string();
     let account = format!(
         "--zone scratch.test --setting url={url} --host {url} --credential-env token=TOKEN"

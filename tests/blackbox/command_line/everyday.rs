@@ -25,7 +25,7 @@ async fn answers(server: &PowerDns, subnet: &str, label: &str, address: &str) {
 #[tokio::test]
 async fn a_large_zone_is_adopted_changed_reverted_and_steered() {
     let server = PowerDns::start(ZONE).await;
-    server.sql(include_str!("../../harness/large_zone.sql"));
+    server.sql(include_str!("../../support/harness/large_zone.sql"));
     let written = || server.sql("SELECT DISTINCT name FROM written ORDER BY name;");
     let setup = Setup { members: Some(1), plugins: Some(built_plugins()), ..Setup::default() };
     let mut group = Cluster::start_with(setup).await;

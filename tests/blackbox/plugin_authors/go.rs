@@ -20,7 +20,7 @@ const TESTS: &str = env!("CARGO_MANIFEST_DIR");
 
 /// The path of the program `go`, which is installed if it is missing.
 pub(super) async fn toolchain() -> String {
-    let mut conda = Command::new(format!("{TESTS}/conda.sh"));
+    let mut conda = Command::new(format!("{TESTS}/tools/conda.sh"));
     let found = conda.arg("go").output().await.unwrap();
     assert!(found.status.success(), "{found:?}");
     String::from_utf8(found.stdout).unwrap().trim().to_owned()

@@ -52,7 +52,7 @@ impl Machine {
     /// A machine without a network.
     pub(super) fn start() -> Self {
         // The machine has no way out to install Valkey. If this fails, `make valkey` says why.
-        let valkey = format!("{ROOT}/tests/valkey/install.sh");
+        let valkey = format!("{ROOT}/tests/servers/valkey/install.sh");
         let _ = Command::new(valkey).stdout(Stdio::null()).status();
         let mut unshare = Command::new("unshare");
         unshare.args(ALONE);

@@ -1,7 +1,7 @@
 //! Deliberate defects. The fault suite must find them, which proves that it can fail.
 //!
 //! The deliberate defects exist only with the feature `unsound`, which no daemon is built with. The package in
-//! `tests/faults` compiles these sources a second time for its own member.
+//! `tests/faults/group` compiles these sources a second time for its own member.
 
 /// A guarantee that a deliberately defective member breaks.
 #[derive(Clone, Copy)]

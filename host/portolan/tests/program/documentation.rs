@@ -37,7 +37,7 @@ fn pages() -> Vec<PathBuf> {
     let plugins = root.join("plugins");
     let mut pages = [pages_in(&root), book()].concat();
     pages.extend(
-        ["host/README.md", "tests/README.md", "tests/gate/README.md"].map(|it| root.join(it)),
+        ["host/README.md", "tests/README.md", "tests/tools/gate/README.md"].map(|it| root.join(it)),
     );
     for folder in ["plugins", "wit", "examples/plugins"] {
         pages.extend(pages_in(&root.join(folder)));

@@ -3,7 +3,7 @@
 # shellcheck source=/dev/null
 source "$ROOT/tests/blackbox/tours/guides/common.sh"
 
-python=$("$ROOT/tests/python.sh" "$ROOT/tests/patroni")
+python=$("$ROOT/tests/python.sh" "$ROOT/tests/servers/patroni")
 releases=(/usr/lib/postgresql/*/bin)
 PATH=${releases[-1]}:$PATH
 echo password-of-the-guide >patroni.password

@@ -1,6 +1,6 @@
 //! Rewrites the forms of JSON Schema that generators of clients refuse or get wrong.
 //!
-//! `tests/clients` runs the client generators, and `tests/api` checks that the rewritten schemas still match the API.
+//! `tests/interfaces/clients` runs the client generators, and `tests/interfaces/api` checks that the rewritten schemas still match the API.
 
 use serde_json::{Map, Value, json};
 

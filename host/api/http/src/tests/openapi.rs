@@ -1,4 +1,4 @@
-//! Tests of the OpenAPI document. `tests/api` also sends its examples, and checks responses against it.
+//! Tests of the OpenAPI document. `tests/interfaces/api` also sends its examples, and checks responses against it.
 
 use std::collections::BTreeSet;
 use std::{env, fs};

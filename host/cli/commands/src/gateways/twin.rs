@@ -1,4 +1,4 @@
-//! An in-memory fake of the daemon with the zone `example.com`, which injects faults at exact moments. `tests/gateways`
+//! An in-memory fake of the daemon with the zone `example.com`, which injects faults at exact moments. `tests/interfaces/gateways`
 //! uses the real daemon.
 
 use std::collections::VecDeque;

@@ -1,1 +1,0 @@
-../../../examples/plugins/go/provider.go

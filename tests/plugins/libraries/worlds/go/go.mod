@@ -1,0 +1,1 @@
+../../../../../examples/plugins/go/go.mod
