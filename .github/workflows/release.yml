@@ -13,7 +13,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     # The image gets its libraries from this release of Debian.
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     steps:
       - uses: actions/checkout@v4
         with:

@@ -33,7 +33,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create network namespaces and mount disks of their own.
       options: --privileged --init --shm-size 2g
     strategy:

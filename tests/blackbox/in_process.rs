@@ -29,8 +29,7 @@ struct Serve {
 }
 
 pub(crate) fn serve(command: &Command, log: File, stop: CancellationToken) -> Program {
-    // This only fails if an earlier daemon has installed it.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    portolan_tls::install_provider();
     let Serve { options } = Serve::try_parse_from(command.get_args()).unwrap();
     let text = |text: &OsStr| text.to_str().unwrap().to_owned();
     let variables = command.get_envs();

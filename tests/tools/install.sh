@@ -9,7 +9,7 @@ toolchain=$(rustc --print sysroot)
 rm -rf "${work:?}/home"
 mkdir -p "$work/home" "$work/target"
 # Cargo would take the crates of an earlier commit for current.
-find "$work/target" -path '*/.fingerprint/portolan*' -delete
+find "$work/target" -path '*/build/portolan*/fingerprint/*' -delete
 
 repository=file://$PWD
 cd "$work/home"

@@ -44,7 +44,8 @@ impl Histogram {
     /// The percentiles, each rounded down to a power of two.
     pub fn percentile_stats(&self) -> PercentileStats {
         let samples = self.total();
-        let [p50, p90, p99, p99_9] = [500, 900, 990, 999].map(|permille| {
+        let permilles = [1, 10, 50, 100, 500, 900, 990, 999];
+        let [p0_1, p1, p5, p10, p50, p90, p99, p99_9] = permilles.map(|permille| {
             let (rank, mut seen) = ((samples * permille).div_ceil(1_000), 0);
             let digits = self.0.iter().position(|count| {
                 seen += count;
@@ -52,7 +53,7 @@ impl Histogram {
             });
             digits.and_then(|it| it.checked_sub(1)).map_or(0, |it| 1 << it)
         });
-        PercentileStats { samples, p50, p90, p99, p99_9 }
+        PercentileStats { samples, p0_1, p1, p5, p10, p50, p90, p99, p99_9 }
     }
 }
 
@@ -60,6 +61,10 @@ impl Histogram {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
     pub samples: u64,
+    pub p0_1: u64,
+    pub p1: u64,
+    pub p5: u64,
+    pub p10: u64,
     pub p50: u64,
     pub p90: u64,
     pub p99: u64,

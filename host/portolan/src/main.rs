@@ -159,8 +159,7 @@ fn demo(arguments: portolan_commands::demo::DemoArgs) -> anyhow::Result<()> {
 fn serve(options: &Options) -> anyhow::Result<()> {
     portolan_types::group_clock::start();
     let loaded = options.load()?;
-    // This fails only if a crypto provider is already installed, and none is at this point.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    portolan_tls::install_provider();
     let config = &loaded.config;
     let instance = config.advertise.clone();
     let instance = instance.unwrap_or_else(|| config.listen.to_string());

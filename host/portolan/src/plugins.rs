@@ -83,7 +83,7 @@ impl PluginCommand {
                 let level = "warn,portolan_sandbox=error,portolan::plugin=info".to_owned();
                 let log = LogOptions { level, ..LogOptions::default() };
                 telemetry::start(&log, None)?;
-                let _ = rustls::crypto::ring::default_provider().install_default();
+                portolan_tls::install_provider();
                 Ok(print(command.run(connection)?)?)
             }
         }

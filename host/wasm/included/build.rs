@@ -65,8 +65,8 @@ fn embed() -> Result<()> {
         let bytes = |kind| format!(r#"include_bytes!(concat!(env!("OUT_DIR"), "/{name}.{kind}"))"#);
         writeln!(
             list,
-            r#"IncludedComponent {{ name: "{name}", digest: "{:x}", size: {}, outline: {}, read: || inflate({}) }},"#,
-            Sha256::digest(&component),
+            r#"IncludedComponent {{ name: "{name}", digest: "{}", size: {}, outline: {}, read: || inflate({}) }},"#,
+            hex::encode(Sha256::digest(&component)),
             component.len(),
             bytes("outline"),
             bytes("deflate"),

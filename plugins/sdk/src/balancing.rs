@@ -28,7 +28,8 @@ pub use crate::migration::{Budget, Description, Error, Metric, Move, Role, SlotR
 /// A migration policy.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a policy that is made from the settings for
-/// that call alone. The daemon refuses to load a policy that uses a clock, randomness or a `HashMap`, which seeds itself.
+/// that call alone. The daemon refuses to load a policy that uses randomness or a `HashMap`, which seeds itself, and
+/// ends a call that uses a clock.
 pub trait Policy: Sized {
     /// The settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;

@@ -13,8 +13,8 @@ use crate::{
 /// `wit/migration-0.2.0/policy.wit` defines what each function promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a policy that is made from
-/// the settings for that call alone. The daemon refuses to load a policy that uses a clock, randomness
-/// or a `HashMap` (which seeds itself).
+/// the settings for that call alone. The daemon refuses to load a policy that uses randomness
+/// or a `HashMap` (which seeds itself), and ends a call that uses a clock.
 pub trait Policy: Sized {
     /// The settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;

@@ -32,8 +32,8 @@ pub mod bindings {
 /// A steering policy. `wit/steering-0.1.0/policy.wit` defines what it promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin, with a policy that is made from the settings for
-/// that call alone. The daemon refuses to load a policy that uses a clock, randomness or a `HashMap` (which seeds
-/// itself).
+/// that call alone. The daemon refuses to load a policy that uses randomness or a `HashMap` (which seeds
+/// itself), and ends a call that uses a clock.
 pub trait SteeringPolicy: Sized {
     /// The settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;

@@ -26,9 +26,8 @@ const BYTES_FOR_ATTRIBUTES: usize = 35_000;
 /// The extra bytes allowed for each code in a manifest's `lines`. A component holds its manifest twice, as a section
 /// and as data.
 const BYTES_PER_LINE: usize = 64;
-/// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon
-/// provides empty implementations.
-const STANDARD_LIBRARY: [&str; 2] = ["wasi:cli/", "wasi:io/"];
+/// What every plugin may import: the parts of WASI that Rust's standard library links.
+const STANDARD_LIBRARY: [&str; 3] = ["wasi:cli/", "wasi:clocks/", "wasi:io/"];
 
 /// The world, exported interface and allowed imports of one kind of plugin.
 struct Kind {

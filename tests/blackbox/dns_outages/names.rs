@@ -5,7 +5,7 @@ use std::process::Command;
 
 use portolan_tests::dig;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -16,6 +16,9 @@ const C: usize = 2;
 const CONFIG: &str = "[raft]\ncheckpoint_ms = 3600000\n";
 /// It never stands for election by itself.
 const PATIENT: &str = "election_ms = [600000, 600001]\n";
+/// It lets another member stand first. A restarted member gives no vote for one election timeout, since the lease of its
+/// former leader may still run, and stands itself after two.
+const UNHURRIED: &str = "election_ms = [5000, 5001]\n";
 
 struct Story {
     cluster: Cluster,
@@ -191,14 +194,15 @@ async fn an_old_copy_that_leads_the_same_term_again_is_noticed() {
         story.member(index).kill9();
     }
     copy(story.cluster.members[B].data(), &story.old);
-    story.start(A, PATIENT);
     story.start(B, "");
+    story.member(B).listening().await;
+    story.start(A, UNHURRIED);
     story.cluster.all_ready().await;
     story.write(A, "forgotten", 10).await;
     story.cluster.all_caught_up().await;
     story.cluster.kill9_all();
     story.put_b_back();
-    story.diverge(30, "", PATIENT).await;
+    story.diverge(30, "", UNHURRIED).await;
     story.has_stopped(10).await;
 }
 

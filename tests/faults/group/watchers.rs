@@ -115,7 +115,7 @@ async fn tell(members: Addresses, stop: Arc<AtomicBool>) -> Vec<String> {
 
 /// Follows the journal at one member after the other, each time from the last event that it received.
 async fn follow(members: Addresses, first: usize, seen: Seen) {
-    for place in first.. {
+    for place in first..=usize::MAX {
         let client = members.client(place % members.len());
         let last = seen.lock().expect("no holder panics").last().cloned();
         // However it ends, the next one goes on from there.

@@ -118,7 +118,7 @@ async fn form_kvrocks_cluster(nodes: &[RedisServer]) {
 /// Writes at the master that a Sentinel names, or without an answer at each node in turn, until a write fails.
 async fn write(sentinels: Vec<String>, nodes: [String; 2], patience: Duration, receipts: Receipts) {
     let mut at = 0;
-    for attempt in 0_usize.. {
+    for attempt in 0..=usize::MAX {
         sleep(PAUSE).await;
         let asked =
             async { master_named_by(sentinels.iter().cycle().nth(attempt)?, "c").await.ok() };

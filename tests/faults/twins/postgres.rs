@@ -38,7 +38,7 @@ fn site(host: u8) -> Site {
 
 /// Keeps the last address while the name has none.
 async fn insert(name_server: Option<SocketAddr>, mut server: SocketAddr, receipts: Receipts) {
-    for number in 0_u64.. {
+    for number in 0..=u64::MAX {
         if let Some(name_server) = name_server
             && let Ok(Ok(address)) = timeout(IMPATIENT, resolve(name_server, NAME)).await
         {

@@ -47,9 +47,7 @@ async fn an_authority_and_a_client_certificate_belong_to_one_binding() {
 
         // Neither resumes the session of the first.
         refusal(&bind(Some(authority.pem()), false), &get).await;
-        assert!(
-            refusal(&bind(None, true), &get).await.contains("an authority that is not trusted")
-        );
+        assert!(refusal(&bind(None, true), &get).await.contains("invalid peer certificate"));
     }
     assert_eq!((stub.received().len(), other.received().len()), (2, 0));
 }

@@ -328,7 +328,7 @@ async fn a_file_that_changes_all_the_time_holds_up_no_other() {
     sandbox.load(calm.clone()).await.unwrap();
     let plugins = opened(sandbox, dir.path()).await;
     let writing = tokio::spawn(async move {
-        for count in 0_u64.. {
+        for count in 0..=u64::MAX {
             fs::write(&busy, count.to_string()).unwrap();
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }

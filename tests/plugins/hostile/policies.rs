@@ -94,7 +94,7 @@ async fn policy(sandbox: &Arc<Sandbox>, name: &str) -> MigrationPolicy {
     let plugin = sandbox.load(built(name)).await.unwrap();
     assert_eq!(plugin.kind(), PluginKind::MigrationPolicy);
     assert!(plugin.imports().iter().all(|import| {
-        ["portolan:plugin/log@", "wasi:cli/", "wasi:io/"]
+        ["portolan:plugin/log@", "wasi:cli/", "wasi:clocks/", "wasi:io/"]
             .iter()
             .any(|known| import.starts_with(known))
     }));
@@ -259,7 +259,6 @@ async fn a_policy_with_impure_imports_is_refused() {
         ("portolan:plugin/http@0.2.0", "a plan depends on nothing but the snapshot"),
         ("portolan:plugin/credentials@0.2.0", "a plan depends on nothing but the snapshot"),
         ("portolan:plugin/clock@0.2.0", "take the time from the snapshot"),
-        ("wasi:clocks/wall-clock@0.2.0", "take the time from the snapshot"),
         ("wasi:random/random@0.2.0", "use the snapshot's seed"),
         ("wasi:sockets/tcp@0.2.0", "a plan depends on nothing but the snapshot"),
     ] {
@@ -274,6 +273,17 @@ async fn a_policy_with_impure_imports_is_refused() {
         let begin = format!("it imports `{import}`, which a migration policy does not get: ");
         assert!(error.starts_with(&begin) && error.contains(expected), "{error}");
         assert!(error.ends_with("it may import portolan:plugin/log, and wasi:cli and wasi:io"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_policy_that_uses_a_clock_ends_its_call() {
+    let sandbox = sandbox(options());
+    let policy = misbehaving(&sandbox).await;
+    for act in ["date", "instant", "sleep"] {
+        let error = policy.plan(&snapshot(), &json!({ "act": act }), BUDGET).await.unwrap_err();
+        let expected = "a policy has no clock: take the time from the snapshot";
+        assert!(error.to_string().contains(expected), "{act}: {error}");
     }
 }
 

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../../.."
 tools=$PWD/target/tools
 reader=(--manifest-path tests/plugins/wit/Cargo.toml)
 cargo fmt --check "${reader[@]}"
-RUSTC_WORKSPACE_WRAPPER=$PWD/.cargo/clippy.sh \
+RUSTC_WORKSPACE_WRAPPER=$PWD/.cargo/clippy.sh CARGO_BUILD_WARNINGS=deny \
   cargo build --quiet --locked "${reader[@]}" --target-dir "$tools"
 tests/tools/npm.sh tests/plugins/wit
 python=$(tests/python.sh tests/plugins/wit)

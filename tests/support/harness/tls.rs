@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portolan_tls::read_certificates;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
@@ -22,7 +21,7 @@ pub(crate) fn trust(directory: &Path) -> Result<ClientConfig, Failure> {
     for certificate in read_certificates(&trusted)? {
         roots.add(certificate)?;
     }
-    Ok(ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    Ok(ClientConfig::builder_with_provider(portolan_tls::provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth())

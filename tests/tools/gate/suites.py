@@ -14,7 +14,8 @@ TESTING = "nice -n 12"
 WHEN_IDLE = "chrt --idle 0"
 # Runs a command in a network that has only loopback.
 OWN_NETWORK = """unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' -"""
-CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
+# Cargo denies the warnings, and not the compiler. So the crates above one with a warning are still built and linted.
+CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"' --config 'build.warnings="deny"'"""
 # The folders of the test programs of the crate in `tests`.
 PROGRAMS = """blackbox faults/cluster_faults faults/consensus faults/resharding faults/twins plugins/conformance
               plugins/hostile""".split()

@@ -3,6 +3,7 @@
 import fcntl
 import os
 import shutil
+import subprocess
 import time
 
 from cache import trim
@@ -58,18 +59,18 @@ def test_the_copy_follows_any_checkout_and_only_what_differs_is_written(tmp_path
 def test_beyond_its_limit_the_cache_loses_whole_compilations_and_the_oldest_first(tmp_path):
     profile = tmp_path / "debug"
     for age in range(4):
-        unit = f"crate-{age:016x}"
-        for name in (f".fingerprint/{unit}/lib", f"deps/lib{unit}.rlib", f"build/{unit}/out/code.rs", f"deps/{unit}.d"):
-            (profile / name).parent.mkdir(parents=True, exist_ok=True)
-            (profile / name).write_bytes(bytes(25))
-            os.utime(profile / name, (100 - age, 100 - age))
+        for name in ("fingerprint/lib", "out/lib.rlib", "out/deep/code.rs", "out/lib.d"):
+            file = profile / f"build/crate/{age:016x}" / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(bytes(25))
+            os.utime(file, (100 - age, 100 - age))
 
     def left():
-        return sorted(path.name.split("-")[1][15] for path in profile.glob("*/*crate-*"))
+        return sorted(path.relative_to(profile).parts[2][15] for path in profile.glob("build/*/*/*/*"))
 
-    trim(tmp_path, 400)
-    assert len(left()) == 16
-    with (profile / ".cargo-lock").open("w") as building:
+    with (profile / ".cargo-build-lock").open("w") as building:
+        trim(tmp_path, 400)
+        assert len(left()) == 16
         fcntl.flock(building, fcntl.LOCK_EX)
         trim(tmp_path, 300)
         assert len(left()) == 16
@@ -78,24 +79,37 @@ def test_beyond_its_limit_the_cache_loses_whole_compilations_and_the_oldest_firs
 
 
 def test_a_dependency_in_daily_use_outlasts_what_was_built_after_it(tmp_path):
-    hours = {
-        ".fingerprint/tokio-0000000000000001": 25,
-        ".fingerprint/tokio-0000000000000002": 3,
-        ".fingerprint/portolan-kv-0000000000000003": 2,
-        "incremental/blackbox-1abc": 1,
-    }
+    hours = {"build/tokio/1": 25, "build/tokio/2": 3, "build/portolan-kv/3": 2, "incremental/blackbox-1abc": 1}
     for name, age in hours.items():
         file = tmp_path / "debug" / name / "lib"
         file.parent.mkdir(parents=True)
         file.write_bytes(bytes(100))
         os.utime(file, (time.time() - age * 3600,) * 2)
+    (tmp_path / "debug/.cargo-build-lock").touch()
     trim(tmp_path, 200)
-    assert [path.name for path in tmp_path.glob("debug/*/*")] == ["tokio-0000000000000002"]
+    assert list(tmp_path.rglob("lib")) == [tmp_path / "debug/build/tokio/2/lib"]
+
+
+def test_the_cache_knows_the_folders_that_cargo_writes(tmp_path):
+    (tmp_path / "Cargo.toml").write_text('[package]\nname = "a"\nedition = "2024"\n[lib]\npath = "a.rs"\n')
+    (tmp_path / "a.rs").touch()
+    build = tmp_path / "cache"
+    former = [build / "debug" / name for name in ("deps/liba.rlib", "build/a-0123456789abcdef/output")]
+    for file in former:
+        file.parent.mkdir(parents=True)
+        file.touch()
+    folders = {"CARGO_BUILD_BUILD_DIR": str(build), "CARGO_TARGET_DIR": str(tmp_path / "target")}
+    subprocess.run(["cargo", "build", "--manifest-path", tmp_path / "Cargo.toml"], env=os.environ | folders, check=True)
+    trim(build, 1 << 30)
+    assert len(list(build.rglob("*.rlib"))) == 1 and not any(file.exists() for file in former)
+    trim(build, 0)
+    assert not [file for file in build.glob("debug/*/**/*") if file.is_file()]
 
 
 def test_a_fingerprint_that_was_read_today_shows_the_next_read_too(tmp_path):
-    fingerprint = tmp_path / "debug/.fingerprint/crate-0000000000000001/lib"
+    fingerprint = tmp_path / "debug/build/crate/1/fingerprint/lib"
     fingerprint.parent.mkdir(parents=True)
+    (tmp_path / "debug/.cargo-build-lock").touch()
     fingerprint.write_text("fresh")
     # Longer than a tick of the file system's clock.
     time.sleep(0.02)

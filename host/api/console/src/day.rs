@@ -1,6 +1,7 @@
 //! Computes the chart of one day's latencies and outages between an ISP line and a site. The chart is 1,440 units wide,
 //! one for each minute, and 100 units high.
 
+use minijinja::value::Serde;
 use minijinja::{Error, Value};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +51,7 @@ struct Band {
 /// The template function `day_chart(cell, now_ms, highest_ms)`. All charts of one ISP line get the same `highest_ms`,
 /// so that they have the same scale.
 pub(crate) fn chart(day: &Value, now_ms: u64, highest_ms: u64) -> Result<Value, Error> {
-    Ok(Value::from_serialize(draw(&typed(day)?, now_ms, highest_ms)))
+    Ok(Value::from(Serde(draw(&typed(day)?, now_ms, highest_ms))))
 }
 
 fn draw(day: &Day, now_ms: u64, highest_ms: u64) -> Chart {

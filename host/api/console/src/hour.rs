@@ -31,12 +31,13 @@ pub(crate) fn chart(samples: &Value, now_ms: u64) -> Result<Value, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use minijinja::value::Serde;
 
     #[test]
     fn a_time_without_a_sample_is_a_gap_and_not_a_zero() {
         let samples =
             [(0, 0.0), (30_000, 4.0), (90_000, 2.0)].map(|(at_ms, value)| Sample { at_ms, value });
-        let drawn = chart(&Value::from_serialize(samples), 100_000).unwrap();
+        let drawn = chart(&Value::from(Serde(samples)), 100_000).unwrap();
         assert_eq!(drawn.get_attr("path").unwrap().as_str(), Some("M180 96h30L210 8h30M270 52h30"));
     }
 }

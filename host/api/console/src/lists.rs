@@ -69,7 +69,7 @@ fn has(value: &Value, word: &str, filter: &TextFilter) -> bool {
 
 /// `names|as_set` in a template: the same items, among which the test `in` finds one without a pass over all.
 pub(crate) fn as_set(items: &Value) -> Result<Value, Error> {
-    Ok(items.try_iter()?.map(|item| (item, true)).collect())
+    Ok(Value::from_pairs(items.try_iter()?.map(|item| (item, true))))
 }
 
 /// `shards|unfolded("nodes")` in a template: concatenates the lists that the items have in the given attribute. Each
@@ -113,13 +113,14 @@ pub(crate) fn labelled(rows: &Value, heads: Vec<String>) -> Value {
 pub(crate) fn runs(letters: &str) -> Vec<Value> {
     let runs = letters.as_bytes().chunk_by(|a, b| a == b).scan(0, |first, run| {
         *first += run.len();
-        Some(Value::from_serialize((char::from(run[0]), *first - run.len(), run.len())))
+        Some(Value::from((char::from(run[0]), *first - run.len(), run.len())))
     });
     runs.collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use minijinja::value::Serde;
     use serde_json::json;
 
     use super::*;
@@ -136,7 +137,7 @@ mod tests {
     #[test]
     fn a_filter_matches_items_whose_values_contain_every_word() {
         let items = json!([{"name": "Shop", "at": [{"port": 80}]}, {"name": "shop", "at": 8080}]);
-        let items = Value::from_serialize(items);
+        let items = Value::from(Serde(items));
         let count = |text| matching(&items, Some(text)).unwrap().len();
         assert_eq!(["", "SHO", "80 shop", "name"].map(count), [2, 2, 1, 0]);
     }

@@ -10,7 +10,7 @@ pub(crate) fn samples(text: Option<&str>, metric: &str) -> Vec<Value> {
         let value = Value::from(value.parse::<f64>().ok()?);
         let labels = labels.split(',').filter_map(|label| label.split_once('='));
         let labels = labels.map(|(name, text)| (name, Value::from(text.trim_matches('"'))));
-        Some(labels.chain([("value", value)]).collect())
+        Some(Value::from_pairs(labels.chain([("value", value)])))
     };
     text.unwrap_or_default().lines().filter_map(sample).collect()
 }

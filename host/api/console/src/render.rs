@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 
 use axum::response::{Html, IntoResponse as _, Response};
 use http::StatusCode;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
 use minijinja::{
     Environment, Error, ErrorKind, UndefinedBehavior, Value, context, escape_formatter,
 };
@@ -40,9 +42,7 @@ pub(crate) async fn render(
     let thread = THREADS.acquire().await;
     let rendered = spawn_blocking(move || {
         let _thread = thread;
-        TEMPLATES
-            .get_template(template)?
-            .render(context! { heard, ..Value::from_serialize(context) })
+        TEMPLATES.get_template(template)?.render(context! { heard, ..Serde(context) })
     });
     let error = match rendered.await {
         Ok(Ok(page)) => return (status, Html(page)).into_response(),
@@ -64,8 +64,9 @@ fn environment() -> Environment<'static> {
         let found = files::TEMPLATES.iter().find(|(known, _)| *known == name);
         Ok(found.map(|(_, source)| (*source).to_owned()))
     });
-    templates.set_trim_blocks(true);
-    templates.set_lstrip_blocks(true);
+    let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build();
+    // Only delimiters can be invalid, and those are the usual ones.
+    templates.set_syntax(syntax.unwrap_or_default());
     // Templates must tolerate undefined values: the API omits empty fields, and a page lacks the responses that its
     // visitor may not read.
     templates.set_undefined_behavior(UndefinedBehavior::Chainable);
@@ -108,7 +109,7 @@ fn environment() -> Environment<'static> {
 /// `items|keyed("name")` in a template: a map of the items, keyed by the given attribute.
 fn keyed(items: &Value, member: &str) -> Result<Value, Error> {
     let pairs = items.try_iter()?.map(|item| Ok((item.get_attr(member)?, item)));
-    pairs.collect()
+    pairs.collect::<Result<Vec<_>, _>>().map(Value::from_pairs)
 }
 
 /// `items|flat("zones")` in a template: concatenates the lists that the items have in the given attribute.
@@ -145,7 +146,7 @@ mod tests {
     fn html_in_a_plugin_log_is_escaped() {
         let line = json!({"member": 2, "at_us": 60_000_001, "level": "warn", "text": "<script>"});
         let context = json!({"plugin": {}, "log": {"lines": [line], "silent": [3]}});
-        let html = TEMPLATES.get_template("plugin.html").unwrap().render(context).unwrap();
+        let html = TEMPLATES.get_template("plugin.html").unwrap().render(Serde(context)).unwrap();
         for part in ["1970-01-01 00:01:00Z", "&lt;script&gt;", "do not answer: 3"] {
             assert!(html.contains(part), "{part}");
         }
@@ -155,7 +156,7 @@ mod tests {
     fn survivor_mode_is_shown_without_a_quorum() {
         let zones = json!([{"quorum": "lost", "held": ["shop CT"]}]);
         let context = json!({"missing": {"status": 503}, "survivor": {"zones": zones}});
-        let html = TEMPLATES.get_template("dns/lines.html").unwrap().render(context);
+        let html = TEMPLATES.get_template("dns/lines.html").unwrap().render(Serde(context));
         assert!(html.unwrap().contains("shop CT"));
     }
 
@@ -164,7 +165,7 @@ mod tests {
         let missing = json!({"status": 503, "message": "no leader"});
         let context = json!({"me": {"rules": []}, "missing": missing, "here": "/ui/", "now_ms": 0});
         for page in pages::all() {
-            let html = TEMPLATES.get_template(page.template).unwrap().render(&context);
+            let html = TEMPLATES.get_template(page.template).unwrap().render(Serde(&context));
             assert!(html.unwrap().contains("no leader"), "{}", page.path);
         }
     }

@@ -1,5 +1,6 @@
 //! Computes the charts of memory and load over the slots.
 
+use minijinja::value::Serde;
 use minijinja::{Error, Value};
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +39,7 @@ struct Column {
 
 /// `slot_chart(measurement, metric)` in a template; none unless every shard that has answered has the metric.
 pub(crate) fn chart(measurement: &Value, metric: &str) -> Result<Value, Error> {
-    Ok(Value::from_serialize(draw(&typed(measurement)?, metric)))
+    Ok(Value::from(Serde(draw(&typed(measurement)?, metric))))
 }
 
 /// One column for each range. If only averages are known, one column spans adjacent ranges and has their shard's total.

@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use minijinja::value::Serde;
 use minijinja::{Error, Value};
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +41,7 @@ pub(crate) fn map(
     let shards: Vec<Shard> = typed(shards)?;
     let moves: Vec<Move> = moves.as_ref().map(typed).transpose()?.unwrap_or_default();
     let bars = bars(&shards, &moves, is_after == Some(true));
-    Ok(Value::from_serialize(bars))
+    Ok(Value::from(Serde(bars)))
 }
 
 /// Computes the bars that show each shard's slots before or after a rebalancing plan. For the slots that the plan

@@ -136,7 +136,7 @@ impl Planner<'_> {
             let before = stored.remove(&name);
             unlisted.total += usize::from(before.is_some());
             let named = SectionEntry::default();
-            let named = Some(&named).filter(|_| info.rights == Rights::ByName);
+            let named = (info.rights == Rights::ByName).then_some(&named);
             let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
             // An entry with this name may already exist in a zone that the client may not read. Do not use the usual
             // "access denied" message then, because it would name that zone.

@@ -10,8 +10,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hmac::{Hmac, Mac};
 use parking_lot::RwLock;
 use sha2::Sha256;
@@ -134,7 +134,7 @@ impl ClusterKey {
         let key = self.0.read().first.clone();
         let nonce: [u8; NONCE_BYTES] = rand::random();
         let payload = Payload { msg: plain, aad: context.as_bytes() };
-        let sealed = key.cipher().encrypt(XNonce::from_slice(&nonce), payload);
+        let sealed = key.cipher().encrypt(&nonce.into(), payload);
         #[expect(clippy::expect_used, reason = "encrypting to memory fails only beyond 256 GiB")]
         let sealed = sealed.expect("a secret fits in memory");
         let id = key.id.as_bytes().as_slice();
@@ -227,7 +227,7 @@ impl SealingKey {
     fn open(&self, context: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let (nonce, msg) = sealed.split_first_chunk::<NONCE_BYTES>()?;
         let payload = Payload { msg, aad: context.as_bytes() };
-        let plain = self.cipher().decrypt(XNonce::from_slice(nonce), payload);
+        let plain = self.cipher().decrypt(nonce.into(), payload);
         plain.ok().map(Zeroizing::new)
     }
 
@@ -251,7 +251,7 @@ fn keyed(key: &[u8; KEY_BYTES]) -> Hmac<Sha256> {
     // size.
     let mut block = Zeroizing::new([0; 64]);
     block[..KEY_BYTES].copy_from_slice(key);
-    <Hmac<Sha256> as hmac::digest::KeyInit>::new((&*block).into())
+    Hmac::new((&*block).into())
 }
 
 #[cfg(test)]

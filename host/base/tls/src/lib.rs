@@ -47,6 +47,15 @@ pub use public::{RootsError, public_https, public_verifier};
 pub use time::{client_builder, now};
 
 /// The cryptography provider of all TLS configurations.
-fn provider() -> Arc<CryptoProvider> {
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but all our other cryptography is ring's"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
+}
+
+/// Makes [`provider`] the default of the process, which HTTP clients need. Later calls do nothing.
+pub fn install_provider() {
+    let _ = Arc::unwrap_or_clone(provider()).install_default();
 }

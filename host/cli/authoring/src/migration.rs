@@ -97,7 +97,7 @@ enum Fault {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("within a budget of {} moves and {} slots, {error}", .budget.max_moves, .budget.max_slots)]
-    Budget { budget: Budget, error: CallError },
+    Budget { budget: Budget, error: Box<CallError> },
     #[error("two calls with the same input give different plans")]
     Varies,
     #[error("the daemon would refuse the plan, because {0}")]
@@ -124,7 +124,7 @@ async fn examine(
         policy
             .plan(&model.snapshot, settings, budget)
             .await
-            .map_err(|error| Fault::Budget { budget, error })?;
+            .map_err(|error| Fault::Budget { budget, error: Box::new(error) })?;
     }
     for round in 0..=ROUNDS {
         if !plan.nothing_to_do.is_empty() {

@@ -12,6 +12,9 @@ use wasmparser::{Parser, Payload, Validator};
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
 
+/// Interfaces keep their whole versions in their names, by which the host knows a plugin's world.
+const CANONICAL_NAMES: bool = false;
+
 /// Converts a WebAssembly core module to a component. Migration and steering policies must not use clocks or
 /// randomness, so they get WASI stubs. Other plugins get the standard WASI adapter.
 pub(crate) fn to_component(
@@ -29,8 +32,14 @@ pub(crate) fn to_component(
         let (package, _) =
             resolve.push_path(wit).map_err(|error| format!("{error:#}; see --wit"))?;
         let world = resolve.select_world(&[package], Some(world)).map_err(with_causes)?;
-        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)
-            .map_err(with_causes)?;
+        embed_component_metadata(
+            &mut module,
+            &resolve,
+            world,
+            StringEncoding::UTF8,
+            CANONICAL_NAMES,
+        )
+        .map_err(with_causes)?;
     }
     let encode = || {
         ComponentEncoder::default()
@@ -85,7 +94,7 @@ fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
     let package =
         resolve.push_str("stubs.wit", include_str!("module/stubs.wit")).map_err(with_causes)?;
     let world = resolve.select_world(&[package], None).map_err(with_causes)?;
-    embed_component_metadata(&mut stubs, &resolve, world, StringEncoding::UTF8)
+    embed_component_metadata(&mut stubs, &resolve, world, StringEncoding::UTF8, CANONICAL_NAMES)
         .map_err(with_causes)?;
     Ok(stubs)
 }

@@ -10,7 +10,7 @@ use portolan_consensus::documents::{decode, encode};
 use portolan_dns::ZoneName;
 use portolan_types::TroubleKind;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 use crate::SigningPhase::*;

@@ -75,7 +75,7 @@ impl Limiter {
         let taken = self
             .due
             .get(bucket)
-            .map(|due| due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take));
+            .map(|due| due.try_update(Ordering::Relaxed, Ordering::Relaxed, take));
         match taken {
             Some(Err(_)) => self.over_the_limit(),
             _ => Verdict::Send,

@@ -31,8 +31,9 @@ struct ServedValue<'a> {
     weight: Option<u32>,
 }
 
-fn pack(bytes: Vec<u8>, item: impl Serialize) -> Result<Vec<u8>, String> {
-    postcard::to_extend(&item, bytes).map_err(|error| error.to_string())
+fn pack(mut bytes: Vec<u8>, item: impl Serialize) -> Result<Vec<u8>, String> {
+    postcard::to_extend(&item, &mut bytes).map_err(|error| error.to_string())?;
+    Ok(bytes)
 }
 
 fn unpack<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> impl Iterator<Item = T> {

@@ -74,7 +74,7 @@ fn line_of(place: &str) -> Option<LineCode> {
     // ISP's name. There, `BT` means the ISP and must not be read as Bhutan. That edition is recognized by its Chinese
     // country names.
     let is_oldest = !country.is_ascii() && fields.get(1) == Some(&"0");
-    let code = Some(last).filter(|_| fields.len() > 4 && !is_oldest);
+    let code = (fields.len() > 4 && !is_oldest).then_some(last);
     let is_china = |name: &&str| name.starts_with("中国") || *name == "China";
     if fields.iter().take(2).any(is_china) || code == Some("CN") {
         return place::in_china(&fields, fields.get(3..).unwrap_or_default());

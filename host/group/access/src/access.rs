@@ -169,7 +169,7 @@ impl Access {
     /// [`TooManyRunning`], if the client has reached its limit of concurrent requests.
     pub fn enter(&self, who: &Identity, address: Option<IpAddr>) -> Result<Permit, TooManyRunning> {
         // Count anonymous clients only by address, because they all have the same name.
-        let name = Some(who.name()).filter(|_| who.kind() != IdentityKind::Anonymous);
+        let name = (who.kind() != IdentityKind::Anonymous).then_some(who.name());
         self.limits.enter(name, address, true)
     }
 

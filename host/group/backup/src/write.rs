@@ -148,7 +148,7 @@ impl Backup {
         let mut part = begin();
         let mut last = None;
         for (space, key, record) in self.contents.rows_after(self.after.as_ref()) {
-            part = postcard::to_extend(&(space, &key, record), part).map_err(io::Error::other)?;
+            postcard::to_extend(&(space, &key, record), &mut part).map_err(io::Error::other)?;
             self.rows += 1;
             last = Some((space, key));
             if part.len() >= PART_BYTES {
@@ -171,12 +171,9 @@ impl Backup {
                     Record { value: piece.into(), created: revision, modified: revision },
                 );
                 self.rows += 1;
-                return complete(
-                    ROWS,
-                    postcard::to_extend(&row, begin()).map_err(io::Error::other)?,
-                )
-                .map(Some)
-                .ok_or_else(too_long);
+                let mut part = begin();
+                postcard::to_extend(&row, &mut part).map_err(io::Error::other)?;
+                return complete(ROWS, part).map(Some).ok_or_else(too_long);
             }
             self.files.pop();
         }

@@ -129,6 +129,7 @@ impl RaftOptions {
             // `heartbeats.rs` sends the heartbeats.
             heartbeat_interval: heartbeat_ms.max(election_min_ms / 4 * 3),
             enable_heartbeat: false,
+            enable_tick: false,
             election_timeout_min: election_min_ms,
             election_timeout_max: election_max_ms,
             max_payload_entries: crate::member::write_gate::ROUND as u64,
@@ -141,7 +142,7 @@ impl RaftOptions {
             // just installed one would be sent another.
             replication_lag_threshold: self.snapshot_after + self.log_keep + 1_000,
             // Keep the backoff short, so that a returning member is noticed in less than a second.
-            backoff: "50ms 100ms 200ms ...500ms".into(),
+            backoff: Some("50ms 100ms 200ms ...500ms".into()),
             broadcast_submitted_on_append: Some(true),
             enable_pre_vote: Some(true),
             // Elections are enabled later, once the membership is known to include this data directory (start.rs,

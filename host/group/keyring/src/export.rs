@@ -15,8 +15,8 @@
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use portolan_consensus::ClusterKey;
 use portolan_types::ToMessage;
 use zeroize::Zeroizing;
@@ -76,7 +76,7 @@ fn export_at(cost: Cost, key: &ClusterKey, passphrase: &str) -> Result<String, E
     let keys = key.to_bytes();
     let payload = Payload { msg: &keys, aad: head.as_bytes() };
     let cipher = cipher(cost, passphrase, &salt)?;
-    let sealed = cipher.encrypt(XNonce::from_slice(&nonce), payload);
+    let sealed = cipher.encrypt(&nonce.into(), payload);
     let sealed = sealed.map_err(|_| ExportError::Stretching("it is too long".into()))?;
     let body = BASE64.encode([nonce.as_slice(), &sealed].concat());
 
@@ -120,7 +120,7 @@ pub fn import(text: &str, passphrase: &str) -> Result<ClusterKey, ExportError> {
     let (nonce, msg) =
         body.split_first_chunk::<NONCE_BYTES>().ok_or(Malformed("the ciphertext"))?;
     let payload = Payload { msg, aad: head.as_bytes() };
-    let opened = cipher(cost, passphrase, &salt)?.decrypt(XNonce::from_slice(nonce), payload);
+    let opened = cipher(cost, passphrase, &salt)?.decrypt(nonce.into(), payload);
     let keys = Zeroizing::new(opened.map_err(|_| ExportError::Passphrase)?);
     ClusterKey::from_bytes(&keys).ok_or(Malformed("the keys"))
 }

@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn a_node_reads_back_and_people_see_its_address() {
         let node = MemberNode::new("[::1]:8420", Incarnation::random());
-        let stored = postcard::to_stdvec(&node).unwrap();
+        let stored = postcard::to_vec(&node).unwrap();
         assert_eq!(postcard::from_bytes::<MemberNode>(&stored).unwrap(), node);
         let shown = serde_json::to_string(&node).unwrap();
         assert_eq!(shown, r#"{"addr":"[::1]:8420"}"#);
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_membership_from_before_there_were_incarnations_is_read() {
-        let stored = postcard::to_stdvec(&openraft::BasicNode::new("a:1")).unwrap();
+        let stored = postcard::to_vec(&openraft::BasicNode::new("a:1")).unwrap();
         let node: MemberNode = postcard::from_bytes(&stored).unwrap();
         assert_eq!((node.addr.as_str(), node.incarnation), ("a:1", None));
         assert!(node.is(Incarnation::random()));

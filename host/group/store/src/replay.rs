@@ -108,7 +108,7 @@ fn event(op: &Op, revision: Revision) -> Event {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+    use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
     use super::*;
     use crate::raft::{Command, LogId, Vote};

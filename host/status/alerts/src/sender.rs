@@ -8,7 +8,7 @@ use portolan_outbound::{Outbound, PrivateNetworks, Reach, SetupError, why};
 use portolan_sandbox::notify::NotifyError;
 use portolan_sandbox::{Plugin, Plugins};
 use portolan_types::{Message, ToMessage, message, now_ms};
-use rand::Rng as _;
+use rand::RngExt as _;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Response};
 use serde::{Deserialize, Serialize};

@@ -166,7 +166,7 @@ impl PluginKind {
                 "the same snapshot must give the same plan; use the snapshot's seed, and no hash \
                  table that seeds itself (in Rust: BTreeMap for HashMap)"
             }
-            package if package == "wasi:clocks" || is_clock => {
+            _ if is_clock => {
                 "the same snapshot must give the same plan, whenever it is asked for; \
                  take the time from the snapshot"
             }
@@ -186,8 +186,8 @@ impl PluginKind {
 }
 
 /// The imports allowed to deterministic plugins (policies): the log, and the WASI interfaces that standard libraries
-/// always link. Those provide no arguments, no environment and an empty stdin.
-const PURE: [&str; 3] = ["portolan:plugin/log@", "wasi:cli/", "wasi:io/"];
+/// always link. Those provide no arguments, no environment and an empty stdin, and [no clock](crate::no_clock).
+const PURE: [&str; 4] = ["portolan:plugin/log@", "wasi:cli/", "wasi:clocks/", "wasi:io/"];
 
 impl fmt::Display for PluginKind {
     /// Formats the kind for use in a sentence, such as `DNS provider`.
@@ -223,7 +223,7 @@ mod tests {
             ("portolan:plugin/log@0.2.0", None),
             ("wasi:cli/environment@0.2.6", None),
             ("wasi:io/streams@0.2.6", None),
-            ("wasi:clocks/monotonic-clock@0.2.6", Some("take the time from the snapshot")),
+            ("wasi:clocks/monotonic-clock@0.2.6", None),
             ("portolan:plugin/clock@0.2.0", Some("take the time from the snapshot")),
             ("wasi:random/insecure-seed@0.2.6", Some("the snapshot's seed")),
             ("wasi:http/outgoing-handler@0.2.0", Some("depends on nothing but the snapshot")),

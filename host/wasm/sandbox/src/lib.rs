@@ -47,6 +47,7 @@ mod metrics;
 pub mod migration;
 mod minisign;
 mod native;
+mod no_clock;
 pub mod notify;
 mod options;
 mod plugin;

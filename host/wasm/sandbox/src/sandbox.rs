@@ -22,7 +22,7 @@ use crate::metrics::Metrics;
 use crate::state::State;
 use crate::wit::DnsProvider;
 use crate::wit::migration::MigrationPolicy;
-use crate::{Compiler, Lookup, SandboxOptions, SetupError, Tape, legacy};
+use crate::{Compiler, Lookup, SandboxOptions, SetupError, Tape, legacy, no_clock};
 
 /// How often a computing plugin is interrupted to check its limits.
 const TICK: Duration = Duration::from_millis(10);
@@ -244,6 +244,7 @@ fn pure(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     cli::terminal_stderr::add_to_linker::<_, WasiCli>(linker, State::cli)?;
     MigrationPolicy::add_to_linker::<_, HasSelf<State>>(linker, |state| state)?;
     legacy::link_log(linker)?;
+    no_clock::link(linker)?;
     Ok(pure)
 }
 

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use ::hmac::{Hmac, Mac as _};
+use ::hmac::{Hmac, KeyInit as _, Mac as _};
 use md5::{Digest as _, Md5};
 use ring::rand::SystemRandom;
 use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, RsaEncoding, RsaKeyPair};

@@ -60,7 +60,7 @@ pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), St
 
 /// The first key that the `mandatory` parameter of an SVCB or HTTPS record lists but the record lacks (RFC 9460 §8).
 fn missing(mandatory: &[u8], keys: &[u16]) -> Option<u16> {
-    let mut wanted = mandatory.chunks_exact(2).map(|key| u16::from_be_bytes([key[0], key[1]]));
+    let mut wanted = mandatory.as_chunks::<2>().0.iter().map(|key| u16::from_be_bytes(*key));
     wanted.find(|key| *key == MANDATORY || !keys.contains(key))
 }
 

@@ -1,6 +1,6 @@
 //! The hash functions for signatures.
 
-use hmac::{Hmac, Mac, digest::KeyInit};
+use hmac::{Hmac, KeyInit, Mac};
 
 /// The hash function of a TSIG HMAC, as listed in RFC 8945, section 6. HMAC-MD5 is left out, because it must not be
 /// used.
@@ -84,6 +84,6 @@ impl<M: Mac> Digesting for M {
 
 fn begin<M: Mac + KeyInit + Send + Sync + 'static>(key: &[u8]) -> Running {
     #[expect(clippy::expect_used, reason = "HMAC takes keys of any length (RFC 2104)")]
-    let mac = <M as Mac>::new_from_slice(key).expect("any key length");
+    let mac = M::new_from_slice(key).expect("any key length");
     Box::new(mac)
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::{Client, Cluster, NameServer, Port, PowerDns, dig_from, eventually};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;

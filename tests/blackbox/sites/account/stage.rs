@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_tests::Site::{East, West};
 use portolan_tests::{Database, Patroni, Port, Site, TwoSites, eventually};
 use portolan_vendors::{AliStub, Binding, Vendor as _};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::json;
 use tokio::net::TcpListener;

@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 use std::{fmt, fs};
 
 use portolan_tls::{Authority, Identity, write_certificates};
-use rustls::crypto::ring::default_provider;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
@@ -36,7 +35,7 @@ impl NodeAuthority {
         roots.add(authority.certificate().clone()).expect("trust the authority");
         let identity = issue(&authority, "application", &[], YEAR);
         let key = SingleCertAndKey::from(identity.certified().expect("load the key"));
-        let client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let client = ClientConfig::builder_with_provider(portolan_tls::provider())
             .with_safe_default_protocol_versions()
             .expect("the default versions")
             .with_root_certificates(roots)

@@ -72,18 +72,8 @@ impl ClusterLoad {
         Self::spawn(&client, writers, interval, Keys::Overwritten, ALL_SLOTS)
     }
 
-    /// The same, with a new key for each write. No later write covers a lost one, so each lost write is one
-    /// lost key.
-    pub fn start_distinct(
-        seeds: &[String],
-        password: Option<&str>,
-        writers: usize,
-        interval: Duration,
-    ) -> Self {
-        Self::start_like(&ClusterClient::new(seeds, password), writers, interval)
-    }
-
-    /// [`Self::start_distinct`] with writers that have the settings of `client`.
+    /// The same, with the settings of `client` and a new key for each write. No later write covers a lost one, so each
+    /// lost write is one lost key.
     pub fn start_like(client: &ClusterClient, writers: usize, interval: Duration) -> Self {
         Self::spawn(client, writers, interval, Keys::Distinct, ALL_SLOTS)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use minijinja::value::Serde;
 use minijinja::{Environment, State};
 use serde_json::{Value, json};
 
@@ -160,7 +161,7 @@ pub(crate) fn register(templates: &mut Environment<'static>) {
 
 /// Tells the fields that are rendered next whether their form is the one that the user has submitted. A template calls
 /// this with `None` when it leaves the form.
-fn enter_form(state: &State, is_sent: Option<bool>) {
+fn enter_form(state: &mut State, is_sent: Option<bool>) {
     state.set_temp(IS_SENT, is_sent.into());
 }
 
@@ -175,7 +176,7 @@ fn changes(before: &str, after: &str) -> minijinja::Value {
     let [before, after] = [before, after].map(serde_json::from_str::<Value>);
     let mut found = Vec::new();
     compare("", &before.unwrap_or_default(), &after.unwrap_or_default(), &mut found);
-    minijinja::Value::from_serialize(found)
+    minijinja::Value::from(Serde(found))
 }
 
 fn compare(place: &str, before: &Value, after: &Value, found: &mut Vec<[String; 3]>) {

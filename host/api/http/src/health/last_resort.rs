@@ -11,7 +11,7 @@ use reqwest::redirect::Policy;
 /// The HTTP client that checks whether other members are ready. Like a load balancer, it uses plain HTTPS and does not
 /// verify certificates. It avoids the peer protocol and its certificates, which may be why this member is not ready.
 static PROBER: LazyLock<Option<Client>> = LazyLock::new(|| {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    portolan_tls::install_provider();
     Client::builder()
         .tls_danger_accept_invalid_certs(true)
         .no_proxy()

@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use portolan_tls::{Fingerprint, pinned_with_name};
 use portolan_types::text::Kind;
@@ -43,7 +42,7 @@ impl Authority {
     /// A TLS configuration that trusts only this authority.
     pub(crate) fn tls(&self) -> Result<ClientConfig, SetupError> {
         let failed = |error: &dyn Error| SetupError::Failed(format!("cannot set up TLS: {error}"));
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = portolan_tls::provider();
         let mut tls = match self {
             Self::File(file) => ClientConfig::builder_with_provider(provider)
                 .with_safe_default_protocol_versions()

@@ -67,8 +67,7 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(server: &Url, login: &Login) -> Result<Self, SetupError> {
-        // Ignore the error: it only means that rustls already has a default crypto provider.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        portolan_tls::install_provider();
         let mut builder = reqwest::Client::builder()
             .redirect(redirects())
             .connect_timeout(UNRESPONSIVE_AFTER)

@@ -104,8 +104,7 @@ impl Registry {
     async fn of(reference: &str) -> Result<Self, ClientError> {
         let image = image(reference)?;
         let login = Login::find(image.registry(), image.repository()).await?;
-        // Ignore an error, which only means that rustls already has a default crypto provider.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        portolan_tls::install_provider();
         let client = Client::try_from(ClientConfig {
             protocol: match is_loopback(image.registry()) {
                 true => ClientProtocol::Http,

@@ -70,7 +70,7 @@ impl Kvrocks {
             batches => batches?,
         };
         let batch = batches.iter().find(|it| it.covers(sequence));
-        Ok(batch.map(|it| format!("{:.32x}", Sha256::digest(&it.records))))
+        Ok(batch.map(|it| hex::encode(&Sha256::digest(&it.records)[..16])))
     }
 
     /// Reads up to `most` batches of a node's log, starting at the sequence number `from`, or at the oldest batch that

@@ -117,7 +117,7 @@ impl Mark {
     /// there is none. A hash of the data directory's path follows.
     pub(super) fn id(&self) -> String {
         let tag = self.stamp.map_or(0, |(tag, _)| tag);
-        format!("{tag:08x}{:.32x}", Sha256::digest(&self.directory))
+        format!("{tag:08x}{}", hex::encode(&Sha256::digest(&self.directory)[..16]))
     }
 
     pub(super) fn state(&self) -> ClusterState {

@@ -30,8 +30,9 @@ impl Standalone {
             ClusterState::At(version) => match history.forks.shared_since(version) {
                 // Estimate the lost writes from the replication offset only if this master has had a replica since it
                 // started. Otherwise its offset does not show which writes were replicated.
-                Some(shared) => Some(shared)
-                    .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
+                Some(shared) => {
+                    (since_start.was_followed && history.shared_up_to.is_none()).then_some(shared)
+                }
                 // The node acts as a master, although its up-to-date topology makes it a replica. So someone other than
                 // Portolan has promoted it. Count its writes from the replication offset of that promotion.
                 None => probe.lineage.as_ref().and_then(|it| Some(it.parent.as_ref()?.1)),

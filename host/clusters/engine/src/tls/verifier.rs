@@ -7,9 +7,7 @@
 use portolan_tls::CertificateInfo;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -28,7 +26,7 @@ impl NodeVerifier {
         Ok(Self {
             trusted,
             roots,
-            algorithms: ring::default_provider().signature_verification_algorithms,
+            algorithms: portolan_tls::provider().signature_verification_algorithms,
         })
     }
 }

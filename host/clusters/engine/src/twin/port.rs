@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::Message;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Twin;

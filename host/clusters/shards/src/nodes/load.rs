@@ -181,7 +181,7 @@ impl Nodes {
                 break;
             }
         }
-        let owned = Some(&shard.slots).filter(|_| purpose != Purpose::Totals);
+        let owned = (purpose != Purpose::Totals).then_some(&shard.slots);
         let mut load = ShardLoad::counted(owned, &readings);
         if purpose == Purpose::HotKeys && cluster.engine == EngineKind::Redis {
             let tracked = self.door(cluster).track_hot_keys(master, WINDOW).await;

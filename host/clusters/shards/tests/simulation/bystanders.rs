@@ -13,7 +13,7 @@ use portolan_engine::{
 use portolan_shards::{ClusterSettings, EventKind};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
 use crate::stage::{CLUSTER, NAMESPACE, Stage, master};

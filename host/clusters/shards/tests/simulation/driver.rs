@@ -11,7 +11,7 @@ use std::time::Duration;
 use portolan_engine::twin::TwinSettings;
 use portolan_engine::{EngineKind, NodeAddr};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 use self::faults::Fault;

@@ -7,7 +7,7 @@ use portolan_engine::twin::TwinSettings;
 use portolan_engine::{EngineKind, NodeAddr};
 use portolan_shards::{HandoverReport, Node, ObstacleKind, Placement, Relocation};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 

@@ -17,7 +17,7 @@ use portolan_shards::{
 use portolan_types::Message;
 use prometheus::Registry;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 const VOTERS: usize = 3;

@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 use portolan_engine::simulated::Release;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use self::layout::Layout;
 use self::stage::RedisStage;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 
 use crate::stage::Stage;
@@ -19,7 +19,7 @@ const SHORT_PAUSE: Duration = Duration::from_millis(2);
 pub(crate) async fn write(stage: Arc<Stage>, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut burst = 0;
-    for number in 0_u64.. {
+    for number in 0..=u64::MAX {
         let (key, cluster) = (format!("key-{number}"), stage.stored());
         let at = random.random_range(0..cluster.nodes().count());
         let (_, known) = cluster.nodes().nth(at).unwrap();

@@ -45,7 +45,9 @@ impl Certificate {
             _ => None,
         });
         let key = key_id.or(is_self_signed.then(|| parsed.public_key().raw));
-        let key = key.map(|it| format!(" #{:.8x}", Sha256::digest(it))).unwrap_or_default();
+        let key = key
+            .map(|it| format!(" #{}", hex::encode(&Sha256::digest(it)[..4])))
+            .unwrap_or_default();
         Some(Self {
             is_trusted: verifier.is_some_and(|it| {
                 it.verify_server_cert(own, above, &name, &[], portolan_tls::now()).is_ok()

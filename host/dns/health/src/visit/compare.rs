@@ -34,7 +34,7 @@ impl Difference {
     fn other(kind: &str, mut values: [&str; 2], text: Message) -> Self {
         values.sort_unstable();
         Self {
-            id: format!("{kind}-{:.6x}", Sha256::digest(values.join("\n"))),
+            id: format!("{kind}-{}", hex::encode(&Sha256::digest(values.join("\n"))[..3])),
             former_id: None,
             text,
             is_worse: false,

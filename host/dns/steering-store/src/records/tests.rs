@@ -7,7 +7,7 @@ use portolan_dns::{Desired, LineCode, Owned, RecordType, RecordValue, SetId};
 use portolan_types::{ErrorKind, Revision};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, from_value, json};
 
 use super::*;
@@ -128,8 +128,7 @@ fn filter_on_stored_json_agrees_with_filter_on_decoded_sets() {
     ];
     for seed in 0..100 {
         let mut random = StdRng::seed_from_u64(seed);
-        let text =
-            |random: &mut StdRng| String::from_iter(PIECES.choose_multiple(random, 2).copied());
+        let text = |random: &mut StdRng| String::from_iter(PIECES.sample(random, 2).copied());
         let mut sets = Vec::new();
         for place in ["a A CT", "a A", "a TXT", "a/b TXT", "a0 TXT CT"] {
             let mut set = desired(place, &[]);

@@ -18,7 +18,7 @@ use portolan_dns::{DnsProvider, ProviderError};
 use portolan_quota::Priority;
 use portolan_steering_store::{Binding, SteeringOptions};
 use portolan_types::{Message, Revision, ToMessage as _};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 

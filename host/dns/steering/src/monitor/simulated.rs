@@ -10,7 +10,7 @@ use portolan_health::{ProbeFailure, Probed};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{SnapshotHealth, SteeringOptions, SteeringSnapshot};
 use portolan_types::{MemberId, Message};
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 
 use crate::monitor::assignment::changed_owners;
@@ -95,7 +95,7 @@ impl<'a> SimulatedGroup<'a> {
     pub fn pass(
         &mut self,
         time_ms: u64,
-        random: &mut impl Rng,
+        random: &mut impl RngExt,
         probe: impl Fn(MemberId, &Target) -> ProbeResult,
     ) {
         let end_ms = self.now_ms + time_ms;
@@ -164,7 +164,7 @@ impl SimulatedMember<'_> {
         &mut self,
         end_ms: u64,
         epoch: Instant,
-        random: &mut impl Rng,
+        random: &mut impl RngExt,
         probe: impl Fn(&Target) -> ProbeResult,
     ) {
         while let Some(&(at_ms, index)) = self.due.first().filter(|it| it.0 <= end_ms) {

@@ -28,7 +28,7 @@ use portolan_types::Trouble;
 use portolan_verify::{Verifier, VerifyOptions};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

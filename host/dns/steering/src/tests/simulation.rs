@@ -25,7 +25,7 @@ use portolan_lines::{
     compose,
 };
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
 const STEPS: u64 = 60;

@@ -1,6 +1,6 @@
 //! The random faults of a simulation run, and its final checks.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::provider::Write;
 use super::setup::INTERVAL;

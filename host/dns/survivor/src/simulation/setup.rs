@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_dns::{Family, LineCode, ZoneName};
 use portolan_seal::ClusterKey;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_dns::Family;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::invariants::InvariantChecker;
 use super::provider::{Provider, Write};

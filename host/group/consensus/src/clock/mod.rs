@@ -64,7 +64,7 @@ pub(crate) async fn start(member: &Member) {
     }
     member.answer_with(TOPIC, |member, _| {
         let clock = member.0.clock.lock();
-        postcard::to_stdvec(&(now_ms(), group_clock::system_lead_ms(), clock.keeper.is_confirmed))
+        postcard::to_vec(&(now_ms(), group_clock::system_lead_ms(), clock.keeper.is_confirmed))
             .unwrap_or_default()
     });
     adjust(member, AT_START).await;

@@ -1,7 +1,6 @@
-//! Leader election: heartbeats, the timer, who may vote and campaign, early elections, and the transfer of leadership.
+//! Leader election: heartbeats, who may vote and campaign, early elections, and the transfer of leadership.
 
 pub(crate) mod early;
 pub(crate) mod eligibility;
 pub(crate) mod heartbeats;
-pub(crate) mod timer;
 pub(crate) mod transfer;

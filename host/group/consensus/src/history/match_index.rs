@@ -66,7 +66,7 @@ impl MatchIndexes {
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, _| {
         // postcard cannot fail on numbers.
-        postcard::to_stdvec(&member.0.match_indexes.current(member.core())).unwrap_or_default()
+        postcard::to_vec(&member.0.match_indexes.current(member.core())).unwrap_or_default()
     });
 }
 

@@ -180,7 +180,7 @@ pub(crate) async fn update(member: &Member, room: DiskRoom) {
     if let Some(leader) = leader.filter(|id| *id != member.id())
         && room.capacity() < member.0.limits.max_live_bytes
     {
-        let told = postcard::to_stdvec(&(member.id(), room.space())).unwrap_or_default();
+        let told = postcard::to_vec(&(member.id(), room.space())).unwrap_or_default();
         // Ignore an error: a leader of an older release does not know this kind of request, and works without the disk
         // space report.
         let _ = member.ask(leader, TOPIC, told, BELIEVED_FOR / 4).await;

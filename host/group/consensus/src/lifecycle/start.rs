@@ -17,7 +17,7 @@ use crate::certificates::renewal;
 use crate::clock::{self, ClockState};
 use crate::directory::{DataDir, Group, MemberFile};
 use crate::election::eligibility::may_campaign;
-use crate::election::{heartbeats, timer};
+use crate::election::heartbeats;
 use crate::error::StartError;
 use crate::history::{self, HistoryChecker, boots, match_index};
 use crate::lifecycle::budget::DiskBudget;
@@ -168,7 +168,6 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let (weak, stop) = (member.downgrade(), &member.core().stop);
     tokio::spawn(observe::report_end(raft.clone(), checkpointer, weak.clone()));
     tokio::spawn(heartbeats::run(raft.clone(), member.timing(), Arc::clone(&member.0.activity)));
-    tokio::spawn(timer::run(raft.clone(), weak.clone()));
     tokio::spawn(observe::follow_leadership(
         raft,
         group.clone(),

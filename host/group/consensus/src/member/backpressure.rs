@@ -141,7 +141,7 @@ pub(crate) async fn check_ahead(member: &Member, bytes: u64) -> Result<(), Error
     };
     let asked = Box::pin(async {
         let route = Route::new(member, vec![[leader].into()]);
-        let question = postcard::to_stdvec(&bytes).unwrap_or_default();
+        let question = postcard::to_vec(&bytes).unwrap_or_default();
         let asked = member.ask(leader, TOPIC, question, 2 * MEASURED_WITHIN);
         let (own, answer) = tokio::join!(route.check(bytes, || 0), asked);
         // If the leader does not answer this advance check, let the write proceed. The leader checks it again when it
@@ -162,7 +162,7 @@ pub(crate) fn answer(member: &Member) {
                 (Some(member), Ok(bytes)) => check(&member, bytes.into()).await,
                 _ => Ok(()),
             };
-            postcard::to_stdvec(&checked).unwrap_or_default()
+            postcard::to_vec(&checked).unwrap_or_default()
         }
     });
 }

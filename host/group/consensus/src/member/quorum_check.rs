@@ -74,7 +74,7 @@ impl Claim {
     /// Asks the voters in `asked` (all voters if `None`) whether they still follow this leader. Returns those that have
     /// confirmed, as soon as they and the leader form a majority. `None` if too few confirm.
     async fn confirm(&self, core: &Core, asked: Option<&[MemberId]>) -> Option<Vec<MemberId>> {
-        let question = postcard::to_stdvec(&(self.vote, self.committed)).ok()?;
+        let question = postcard::to_vec(&(self.vote, self.committed)).ok()?;
         let question = &RpcRequest::new(TOPIC, question);
         let ask = |id| async move {
             let link = core.peers.link(id, self.membership.get_node(&id)?);

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
+use futures_util::TryStreamExt as _;
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::WriteResponse;
+use openraft::raft::{WriteOption, WriteResponse};
 use portolan_store::Raft;
 use portolan_store::raft::{ClientWriteError, Command, TypeConfig};
 use tokio::sync::{mpsc, oneshot};
@@ -101,17 +101,19 @@ async fn next_round(
 async fn round(raft: Raft, waiters: Vec<PendingWrite>) {
     let (commands, replies): (Vec<_>, Vec<_>) = waiters.into_iter().unzip();
     let mut replies = replies.into_iter();
-    if let Ok(mut results) = raft.client_write_many(commands).await {
-        while let Some(Ok(result)) = results.next().await
+    let answered: Result<(), Fatal<TypeConfig>> = async {
+        let mut results = raft.client_write_many(commands, WriteOption::default()).await?;
+        while let Some(result) = results.try_next().await?
             && let Some((reply, _)) = replies.next()
         {
             let _ = reply.send(result.map_err(RaftError::APIError));
         }
+        Ok(())
     }
+    .await;
+    // A write without a result means that the Raft core has ended.
+    let fatal = answered.err().unwrap_or(Fatal::Stopped);
     for (reply, _) in replies {
-        // A write got no result, so the Raft core has ended. Make another call to the core to get the reason, which the
-        // stream of results does not give.
-        let fatal = raft.is_initialized().await.err().unwrap_or(Fatal::Stopped);
-        let _ = reply.send(Err(fatal.into()));
+        let _ = reply.send(Err(fatal.clone().into()));
     }
 }

@@ -159,7 +159,7 @@ impl MembershipManager<'_> {
 /// identify each start.
 pub(crate) fn answer(member: &Member) {
     // Ignoring the error is safe: serializing numbers with `postcard` cannot fail.
-    let boot = postcard::to_stdvec(&member.core().group.file().boot).unwrap_or_default();
+    let boot = postcard::to_vec(&member.core().group.file().boot).unwrap_or_default();
     member.on_ask(TOPIC, move |_| {
         let boot = boot.clone();
         async move { boot }

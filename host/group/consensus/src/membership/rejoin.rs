@@ -54,7 +54,7 @@ pub(crate) fn answer(member: &Member) {
             reported: member.core().group.file().reported,
             last: member.core().log.last().map_or(0, |id| id.index),
         };
-        postcard::to_stdvec(&directory).unwrap_or_default()
+        postcard::to_vec(&directory).unwrap_or_default()
     });
 }
 

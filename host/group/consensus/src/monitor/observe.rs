@@ -163,7 +163,7 @@ pub(crate) async fn follow_core(member: WeakMember) {
         telemetry.applied_index.set(applied as i64);
         let membership = metrics.membership_config.membership();
         telemetry.voters.set(membership.voter_ids().count() as i64);
-        let learners = membership.learner_ids().count();
+        let learners = membership.non_write_voter_ids().count();
         telemetry.learners.set(learners as i64);
         let log_bytes = member.core().log.disk_bytes();
         telemetry.log_disk_bytes.set(log_bytes as i64);

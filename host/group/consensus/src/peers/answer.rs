@@ -20,10 +20,10 @@ struct WireError {
 pub(crate) fn encode<T: Serialize>(answer: Result<T, Error>) -> Bytes {
     let answer = answer.map_err(|error| WireError {
         sentence: error.to_string(),
-        error: postcard::to_stdvec(&error).unwrap_or_default(),
+        error: postcard::to_vec(&error).unwrap_or_default(),
     });
     // If an answer cannot be encoded, the caller gets an empty one, which it cannot read.
-    postcard::to_stdvec(&answer).unwrap_or_default().into()
+    postcard::to_vec(&answer).unwrap_or_default().into()
 }
 
 /// Reads the body of a reply; none if it is damaged, or an answer that this release does not know.
@@ -45,7 +45,7 @@ mod tests {
         assert_eq!(decode::<()>(&known), Some(Err(Error::EmptyKey)));
         let newer: Result<(), _> =
             Err(WireError { sentence: "the moon is full".into(), error: vec![127] });
-        let newer = postcard::to_stdvec(&newer).unwrap();
+        let newer = postcard::to_vec(&newer).unwrap();
         let sentence = "the moon is full".to_owned();
         assert_eq!(
             decode::<()>(&newer),

@@ -104,8 +104,8 @@ impl Connection {
         message: &M,
         deadline: Instant,
     ) -> Result<M::Reply, LinkError> {
-        let mut body = postcard::to_stdvec(message)
-            .map_err(|error| self.not_sent(&Message::verbatim(error)))?;
+        let mut body =
+            postcard::to_vec(message).map_err(|error| self.not_sent(&Message::verbatim(error)))?;
         // Append the trace context. Members without tracing ignore bytes that follow a message.
         body.extend(portolan_trace::traceparent().unwrap_or_default().bytes());
         let reply = self.exchange(M::KIND, body.into(), deadline).await?;

@@ -11,8 +11,7 @@ use std::{env, fs};
 use bytes::Bytes;
 use openraft::alias::LeaderIdOf;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::vote::{RaftLeaderId, RaftVote};
 use portolan_store::raft::{Command, Entry, LogId, Membership, Payload, TypeConfig, Vote};
@@ -22,6 +21,7 @@ use portolan_store::{
 
 use super::answer::{decode, encode};
 use super::message::*;
+use super::raft_messages::{AppendReply, RequestVote};
 use crate::error::Error;
 use crate::membership::change::MembershipChange;
 use crate::transport::{Direction, Frame, NOT_AGREED, Part};
@@ -58,10 +58,10 @@ fn sample<M: PeerRequest>(
 
 fn request<M: PeerRequest>(what: &str, message: M) -> Sample {
     let name = format!("{} request {what}", M::NAME);
-    let body = postcard::to_stdvec(&message).unwrap().into();
+    let body = postcard::to_vec(&message).unwrap().into();
     sample::<M>(name, Direction::Request, body, |body| {
         let message: M = postcard::from_bytes(body).ok()?;
-        Some(postcard::to_stdvec(&message).ok()?.into())
+        Some(postcard::to_vec(&message).ok()?.into())
     })
 }
 
@@ -110,9 +110,9 @@ fn samples() -> Vec<Sample> {
         request("", AppendEntriesRequest::<TypeConfig> {
             vote, prev_log_id: Some(at(1)), entries: entries.collect(), leader_commit: Some(at(1)),
         }),
-        request("", VoteRequest::<TypeConfig>::new(vote, Some(at(1)))),
-        reply::<VoteRequest<TypeConfig>>("", Ok(VoteResponse::new(vote, Some(at(1)), true))),
-        request("", PreVote(VoteRequest::new(vote, None))),
+        request("", RequestVote::from(VoteRequest::new(vote, Some(at(1))))),
+        reply::<RequestVote>("", Ok(VoteResponse::new(vote, Some(at(1)), true))),
+        request("", PreVote(VoteRequest::new(vote, None).into())),
         reply::<PreVote>("", Ok(VoteResponse::new(vote, None, false))),
         request("", TransferLeaderRequest::<TypeConfig>::new(vote, 2, Some(at(1)))),
         reply::<TransferLeaderRequest<TypeConfig>>("", Ok(Ok(()))),
@@ -130,10 +130,10 @@ fn samples() -> Vec<Sample> {
         reply::<RpcRequest>("", Ok(vec![1, 2])),
     ];
     samples.extend([
-        ("success", AppendEntriesResponse::<TypeConfig>::Success),
-        ("part", AppendEntriesResponse::PartialSuccess(Some(at(1)))),
-        ("conflict", AppendEntriesResponse::Conflict),
-        ("higher vote", AppendEntriesResponse::HigherVote(vote)),
+        ("success", AppendReply::Success),
+        ("part", AppendReply::PartialSuccess(Some(at(1)))),
+        ("conflict", AppendReply::Conflict),
+        ("higher vote", AppendReply::HigherVote(vote)),
     ].map(|(what, it)| reply::<AppendEntriesRequest<TypeConfig>>(what, Ok(it))));
     let by = Some(Process { incarnation, boot });
     samples.extend([

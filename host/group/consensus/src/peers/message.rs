@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteResponse,
 };
 use portolan_store::raft::{SnapshotMeta, TypeConfig, Vote};
 use portolan_store::{Boot, Chunk, ClusterId, Incarnation, MemberId, Revision, Txn};
@@ -17,6 +17,7 @@ use portolan_types::{Message, message};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::raft_messages::{AppendReply, RequestVote};
 use crate::error::Error;
 use crate::membership::change::MembershipChange;
 use crate::upgrade::Versions;
@@ -46,8 +47,8 @@ macro_rules! messages {
 
 messages! {
     Hello => HelloReply, 1, "hello";
-    AppendEntriesRequest<TypeConfig> => AppendEntriesResponse<TypeConfig>, 2, "append";
-    VoteRequest<TypeConfig> => VoteResponse<TypeConfig>, 3, "vote";
+    AppendEntriesRequest<TypeConfig> => AppendReply, 2, "append";
+    RequestVote => VoteResponse<TypeConfig>, 3, "vote";
     PreVote => VoteResponse<TypeConfig>, 4, "pre-vote";
     TransferLeaderRequest<TypeConfig> => TransferLeaderResponse<TypeConfig>, 5, "transfer-leader";
     SnapshotChunk => (), 6, "snapshot-piece";
@@ -117,7 +118,7 @@ mod as_json {
 
 /// Asks whether the member would vote for this one, before a real election (Raft thesis §9.6).
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct PreVote(pub VoteRequest<TypeConfig>);
+pub(crate) struct PreVote(pub RequestVote);
 
 /// A chunk of the snapshot that the leader sends. The chunks are sent in order.
 #[derive(Debug, Clone, Serialize, Deserialize)]

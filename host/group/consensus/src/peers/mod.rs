@@ -16,8 +16,8 @@
 //!
 //! `transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
 //! replies are wrapped in. [`link`] is the client side, with its [`connection`]; [`server`] is the server side.
-//! [`network`] is the adapter for openraft, and [`piggyback`] saves some of its messages. [`rpc`] carries the
-//! requests of other crates.
+//! [`network`] is the adapter for openraft, with [`raft_messages`], and [`piggyback`] saves some of its messages.
+//! [`rpc`] carries the requests of other crates.
 
 pub(crate) mod addresses;
 mod answer;
@@ -28,6 +28,7 @@ mod link;
 mod message;
 mod network;
 mod piggyback;
+mod raft_messages;
 pub(crate) mod refusal_log;
 pub(crate) mod rpc;
 mod server;

@@ -11,8 +11,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 use parking_lot::Mutex;
@@ -24,6 +24,7 @@ use tokio::runtime::Handle;
 use super::link::{Link, LinkError};
 use super::message::{InstallSnapshot, PeerRequest, PreVote, SnapshotChunk};
 use super::piggyback::piggyback;
+use super::raft_messages::RequestVote;
 use crate::directory::Group;
 use crate::error::Error;
 use crate::monitor::telemetry::Telemetry;
@@ -144,18 +145,26 @@ impl PeerNetwork {
             }
         })
     }
+
+    async fn append(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+        timeout: Duration,
+    ) -> Called<AppendResult<TypeConfig>> {
+        let result = self.call(request, timeout).await?.result_of(request);
+        result.ok_or_else(|| Unreachable::from_string("a conflict before the first entry").into())
+    }
 }
 
-/// Truncates `entries` to those that fit into `max_bytes`, but keeps at least one. Returns whether any were left out.
-fn cut(entries: &mut Vec<Entry>, max_bytes: u64) -> bool {
-    let (count, mut bytes) = (entries.len(), 0);
+/// Truncates `entries` to those that fit into `max_bytes`, but keeps at least one. openraft sends the others again.
+fn cut(entries: &mut Vec<Entry>, max_bytes: u64) {
+    let mut bytes = 0;
     let fitting = entries.iter().take_while(|entry| {
         bytes += payload_bytes(&entry.payload);
         bytes <= max_bytes
     });
     let fitting = fitting.count().max(1);
     entries.truncate(fitting);
-    fitting < count
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
@@ -165,40 +174,33 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Called<AppendEntriesResponse<TypeConfig>> {
+    ) -> Called<AppendResult<TypeConfig>> {
         if request.entries.is_empty() {
-            return self.call(&request, option.hard_ttl()).await;
+            return self.append(&request, option.hard_ttl()).await;
         }
         let is_long = |entry: &Entry| payload_bytes(&entry.payload) > MIN_BATCH_BYTES;
         if request.prev_log_id != self.matched && request.entries.iter().any(is_long) {
             // The leader does not yet know where the follower's log matches its own. Send an empty request first, so
             // that large entries are not sent only to be rejected.
             let probe = AppendEntriesRequest { entries: Vec::new(), ..request };
-            match self.call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT).await? {
-                AppendEntriesResponse::Success => {}
-                refusal => return Ok(refusal),
+            if let refusal @ Err(_) = self.append(&probe, APPEND_TIMEOUT).await? {
+                return Ok(refusal);
             }
         }
         let max_bytes = self.link.rate().map_or(0, |rate| rate.within(BATCH_TIME));
-        let is_cut = cut(&mut request.entries, max_bytes.max(MIN_BATCH_BYTES));
-        let timeout = APPEND_TIMEOUT.max(option.hard_ttl());
-        match self.call(&request, timeout).await? {
-            AppendEntriesResponse::Success => {
-                self.matched = request.entries.last().map(|entry| entry.log_id);
-                Ok(match is_cut {
-                    true => AppendEntriesResponse::PartialSuccess(self.matched),
-                    false => AppendEntriesResponse::Success,
-                })
-            }
-            response => Ok(response),
+        cut(&mut request.entries, max_bytes.max(MIN_BATCH_BYTES));
+        let result = self.append(&request, APPEND_TIMEOUT.max(option.hard_ttl())).await?;
+        if let Ok(matched) = result {
+            self.matched = matched;
         }
+        Ok(result)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         appends: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Called<BoxStream<'s, Called<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, Called<BoxStream<'s, Called<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -210,7 +212,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Called<VoteResponse<TypeConfig>> {
-        self.call(&request, option.hard_ttl()).await
+        self.call(&RequestVote::from(request), option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -218,7 +220,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Called<VoteResponse<TypeConfig>> {
-        self.call(&PreVote(request), option.hard_ttl()).await
+        self.call(&PreVote(request.into()), option.hard_ttl()).await
     }
 
     async fn full_snapshot(

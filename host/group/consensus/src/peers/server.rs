@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
-};
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use portolan_seal::ClusterKey;
 use portolan_store::raft::{LogId, SnapshotMeta, TypeConfig};
 use portolan_store::{Chunker, IncomingSnapshot, MemberId, Snapshot};
@@ -25,6 +24,7 @@ use super::message::{
     Answer, Forward, ForwardReply, Hello, HelloReply, InstallSnapshot, Join, PeerRequest, PreVote,
     PullSnapshot, PulledChunk, RpcRequest, SnapshotChunk, Welcome,
 };
+use super::raft_messages::{AppendReply, RequestVote};
 use crate::election::{early, eligibility};
 use crate::error::Error;
 use crate::member::{Core, Member};
@@ -111,8 +111,8 @@ impl Session {
 /// Extracts the id of the sender's last Raft log entry from a vote request or an append request.
 fn progress_in(frame: &Frame) -> Option<LogId> {
     match frame.kind {
-        VoteRequest::<TypeConfig>::KIND | PreVote::KIND => {
-            let request: VoteRequest<TypeConfig> = postcard::from_bytes(&frame.body).ok()?;
+        RequestVote::KIND | PreVote::KIND => {
+            let request: RequestVote = postcard::from_bytes(&frame.body).ok()?;
             request.last_log_id
         }
         AppendEntriesRequest::<TypeConfig>::KIND => {
@@ -194,22 +194,24 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
         return encode::<()>(Err(refusal));
     }
     let (core, checker) = (member.core(), &member.0.checker);
+    let followed = || core.raft.server_metrics().borrow_watched().vote;
     match frame.kind {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             reply(frame, async |request| {
                 checker.check_entries(core, &request)?;
-                let answer = core.raft.append_entries(request).await;
+                let answer = core.raft.append_entries(request).await.map(AppendReply::from);
                 match &answer {
-                    Ok(AppendEntriesResponse::HigherVote(_)) | Err(_) => {}
+                    Ok(AppendReply::HigherVote(_)) | Err(_) => {}
                     Ok(_) => core.record_leader_contact(),
                 }
                 answer.map_err(|e| core.fatal(&e))
             })
             .await
         }
-        VoteRequest::<TypeConfig>::KIND => {
-            reply(frame, async |request| {
+        RequestVote::KIND => {
+            reply(frame, async |request: RequestVote| {
                 may_elect(core, session)?;
+                let request = request.for_voter(followed());
                 match checker.refuse_candidate(core, &request)? {
                     Some(refusal) => Ok(refusal),
                     None => core.raft.vote(request).await.map_err(|e| core.fatal(&e)),
@@ -220,6 +222,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
         PreVote::KIND => {
             reply(frame, async |PreVote(request)| {
                 may_elect(core, session)?;
+                let request = request.for_voter(followed());
                 if let Some(refusal) = checker.refuse_candidate(core, &request)? {
                     return Ok(refusal);
                 }

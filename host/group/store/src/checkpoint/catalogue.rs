@@ -100,7 +100,7 @@ impl Catalogue {
         applied: Option<LogId>,
         void: &VoidOps,
     ) -> Result<(), CheckpointError> {
-        let bytes = postcard::to_stdvec(&(applied, void))
+        let bytes = postcard::to_vec(&(applied, void))
             .map_err(|error| CheckpointError::Catalogue(error.to_string()))?;
         self.db.insert(VOID_KEY, bytes)?;
         Ok(())
@@ -109,7 +109,7 @@ impl Catalogue {
     /// Replaces the entry that says which of the checkpoint's rows are valid, and returns when it is on disk.
     pub(super) fn write(&self, entry: &CatalogueEntry) -> Result<(), CheckpointError> {
         let stored = CatalogueRecord { version: VERSION, entry: entry.clone() };
-        let bytes = postcard::to_stdvec(&stored)
+        let bytes = postcard::to_vec(&stored)
             .map_err(|error| CheckpointError::Catalogue(error.to_string()))?;
         self.db.insert(KEY, bytes)?;
         self.db.flush()?;

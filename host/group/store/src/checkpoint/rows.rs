@@ -151,7 +151,7 @@ impl RowsFile {
         let mut frame = vec![0; HEADER];
         let mut rows = rows.peekable();
         while let Some(row) = rows.next() {
-            frame = postcard::to_extend(&row, frame)
+            postcard::to_extend(&row, &mut frame)
                 .map_err(|error| self.damaged(&error.to_string()))?;
             if frame.len() < FRAME_BYTES && rows.peek().is_some() {
                 continue;

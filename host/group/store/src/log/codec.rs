@@ -85,8 +85,8 @@ pub fn payload_bytes(payload: &Payload) -> u64 {
 
 impl Encode for StoredPayload {
     fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let room = Vec::with_capacity(self.size() as usize);
-        let body = postcard::to_extend(&self.0, room).map_err(io::Error::other)?;
+        let mut body = Vec::with_capacity(self.size() as usize);
+        postcard::to_extend(&self.0, &mut body).map_err(io::Error::other)?;
         let length = u32::try_from(body.len()).map_err(io::Error::other)?;
         let mut n = PAYLOAD_VERSION.encode(&mut w)?;
         n += length.encode(&mut w)?;

@@ -28,7 +28,7 @@ const MARKER: &str = "purge-";
 /// # Errors
 /// Any I/O error.
 pub fn reclaim(dir: &Path, covered: LogId) -> io::Result<u64> {
-    let name = hex::encode(postcard::to_stdvec(&covered).map_err(io::Error::other)?);
+    let name = hex::encode(postcard::to_vec(&covered).map_err(io::Error::other)?);
     let marker = dir.with_file_name(format!("{MARKER}{name}"));
     let (files, mut freed) = (inventory::list(dir)?, 0);
     for (file, next) in files.iter().zip(files.iter().skip(1)) {

@@ -26,7 +26,8 @@ pub(crate) fn code_key(component: &[u8]) -> String {
                 None => return of_invalid(component),
             },
         };
-        let Some(bytes) = component.get(range) else {
+        // The offsets are those of a slice, so they fit.
+        let Some(bytes) = component.get(range.start as usize..range.end as usize) else {
             return of_invalid(component);
         };
         hash.update([tag]);

@@ -59,9 +59,7 @@ impl ClientSetup {
         options: &SandboxOptions,
         lookup: Arc<dyn Lookup>,
     ) -> Result<Self, SetupError> {
-        // Install ring as the process's default crypto provider, for libraries that rely on one. An error means that
-        // one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        portolan_tls::install_provider();
         let tls = public_https(options.extra_ca_file.as_deref());
         Ok(Self {
             tls: tls.map_err(|error| SetupError::Option {

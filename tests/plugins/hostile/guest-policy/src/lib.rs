@@ -7,6 +7,7 @@ use std::{
     hint::black_box,
     io::Read,
     sync::atomic::{AtomicU32, Ordering},
+    time::{Duration, Instant, SystemTime},
 };
 
 use portolan_plugin::{
@@ -57,6 +58,12 @@ impl Policy for Fixture {
                 loop {
                     hoard.push(black_box(vec![1_u8; 1 << 20]));
                 }
+            }
+            "date" => Ok(nothing(format!("{:?}", SystemTime::now()))),
+            "instant" => Ok(nothing(format!("{:?}", Instant::now()))),
+            "sleep" => {
+                std::thread::sleep(Duration::from_millis(1));
+                Ok(nothing("rested".into()))
             }
             "panic" => panic!("I gave up"),
             "unusable" => Err(Error::Unusable("no shards".into())),

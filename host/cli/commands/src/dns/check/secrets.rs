@@ -30,7 +30,8 @@ pub(crate) async fn seal_secrets(
         subject.chars().filter(|it| it.is_ascii_alphanumeric() || "-.".contains(*it)).take(SUBJECT),
     );
     for (header, value) in &secrets {
-        let name = format!("{subject}-{:.8x}", identity.clone().chain_update(header).finalize());
+        let digest = identity.clone().chain_update(header).finalize();
+        let name = format!("{subject}-{}", hex::encode(&digest[..4]));
         let credential =
             json!({"name": name, "origin": Credential::CHECKS, "header": header, "value": value});
         match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {

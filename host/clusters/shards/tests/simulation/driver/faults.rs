@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_engine::twin::Lost;
 use portolan_engine::{EngineKind, NodeAddr};
 use portolan_shards::Cluster;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::Driver;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_engine::{EngineKind, NodeAddr, Role, SlotRange};
 use portolan_shards::{Cluster, FailoverRequest, JobAction, MigrationRequest, ShardsError};
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::timeout;
 
 use super::{Defect, Driver};

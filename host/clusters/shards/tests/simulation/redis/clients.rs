@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_engine::NodeAddr;
 use portolan_engine::simulated::{Client, Origin, Reply, ServerId};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -47,7 +47,7 @@ pub(super) fn start(stage: &Arc<RedisStage>, random: &mut StdRng) -> JoinSet<()>
 
 impl Writer {
     async fn run(mut self, client: usize) {
-        for number in 0_u64.. {
+        for number in 0..=u64::MAX {
             let key = format!("{{{}}}{client}-{number}", self.tag);
             if let Some(by) = self.write(&key).await {
                 self.stage.ledger.lock().writes.push(Acknowledged {

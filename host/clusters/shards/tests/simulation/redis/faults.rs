@@ -8,7 +8,7 @@ use std::time::Duration;
 use portolan_engine::simulated::{Cut, Damage, ServerId};
 use portolan_engine::{SlotRange, hash_slot};
 use portolan_shards::MigrationRequest;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{ConfigFile, Cut, Damage, Persistence, Release, ServerId};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 
 use super::layout::Layout;

@@ -2,7 +2,7 @@
 
 use portolan_engine::ClusterMode;
 use portolan_engine::simulated::{ConfigFile, Persistence, Release, Setup};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

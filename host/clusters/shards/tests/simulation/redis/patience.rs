@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{Cut, ServerId};
 use portolan_shards::{ClusterSettings, EventKind};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{Cut, ReceivedChange, Reply, SentinelSetup, ServerId};
 use portolan_shards::{ImportRequest, SentinelSource};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 
@@ -84,7 +84,7 @@ async fn import(stage: &RedisStage, random: &mut StdRng) -> Vec<ServerId> {
     let sentinels = Vec::from_iter((0..SENTINELS).map(|_| world.start_sentinel(&setup)));
     sleep(WARM_UP).await;
     let source = SentinelSource { addr: world.addr(sentinels[0]), ..SentinelSource::default() };
-    let sentinel = Some(source).filter(|_| random.random());
+    let sentinel = random.random::<bool>().then_some(source);
     stage.trace.note(format!("{setup:?}; imported from a Sentinel: {}", sentinel.is_some()));
     let (shards, request) = (
         stage.shards(),

@@ -8,7 +8,7 @@ use portolan_consensus::Worker;
 use portolan_engine::simulated::{ServerId, World};
 use portolan_engine::{Engines, SlotRange, hash_slot};
 use portolan_shards::{Controller, FailoverRequest, NewCluster, NewNodes, Shards, ShardsError};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{ConfigFile, Persistence, Release, Reply, ServerId, Setup};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
 use super::layout::Layout;

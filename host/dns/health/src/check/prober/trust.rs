@@ -40,7 +40,7 @@ pub(super) struct Trust {
 
 impl Trust {
     pub(super) fn new(extra_ca_file: Option<&Path>) -> Result<Self, ProbeSetupError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = portolan_tls::provider();
         let found = public_verifier(extra_ca_file);
         let verifier = found.as_ref().ok().cloned();
         let verified = match found {

@@ -56,7 +56,7 @@ fn a(last: u8) -> RData {
 }
 
 fn txt(text: &str) -> RData {
-    RData::TXT(TXT::new(vec![text.to_owned()]))
+    RData::TXT(TXT::try_new([text.as_bytes()].into_iter()).unwrap())
 }
 
 fn true_a(query: &Message) -> Vec<Message> {

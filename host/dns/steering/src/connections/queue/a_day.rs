@@ -14,7 +14,7 @@ use portolan_sandbox::Manifest;
 use portolan_steering_store::SteeringOptions;
 use portolan_types::Revision;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep};
 
@@ -182,7 +182,7 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
         assert!(!is_throttled(&all, *rate), "{rate:?}");
         // Check that periodic reads use at most half of the vendor's quota, measured over a window of about ten seconds
         // or more. Within a single second they may use more, because one provider call can make several requests.
-        let windows = (10 / rate.seconds.get()).max(1);
+        let windows = (10 / rate.seconds).max(1);
         let most = most_within(&regular, rate.window() * windows);
         assert!(most <= (rate.requests.get() * windows / 2) as usize, "{most} of {rate:?}");
     }

@@ -176,7 +176,7 @@ async fn longest_silence(minutes: u64, takes_ms: impl Fn() -> u64 + Sync) -> Opt
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_server_and_a_lossy_link_stay_within_the_patience_of_a_minutes_ttl() {
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     assert!(matches!(longest_silence(2, || 3_000).await, Some(3..6)));
     let random = Mutex::new(rand::rngs::StdRng::seed_from_u64(1));
     let lossy = || if random.lock().random_ratio(1, 5) { 60_000 } else { 480 };

@@ -11,7 +11,7 @@ use portolan_types::Message;
 use portolan_verify::{
     AddressQuery, HostAnswer, NameServers, NoReply, Reply, Server, Servers, ZoneSetup,
 };
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::tests::name_server::{Serving, TwinServer};

@@ -10,7 +10,7 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_lines::{Health, HealthView, Owners, Service, Site, assign, moves, why_unserved};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 const STEPS: usize = 40;

@@ -80,7 +80,7 @@ text!(StandbyCode, "code of a standby", "portolan-standby-");
 
 fn encode<T: Serialize>(content: &T) -> Zeroizing<String> {
     // postcard cannot fail on texts and bytes.
-    let mut bytes = Zeroizing::new(postcard::to_stdvec(content).unwrap_or_default());
+    let mut bytes = Zeroizing::new(postcard::to_vec(content).unwrap_or_default());
     let check = crc32fast::hash(&bytes);
     bytes.extend_from_slice(&check.to_be_bytes());
     Zeroizing::new(URL_SAFE_NO_PAD.encode(&*bytes))

@@ -22,7 +22,7 @@ use portolan_steering_store::{SteeringOptions, SteeringSnapshot, keys};
 use portolan_types::MemberId;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{from_value, json};
 
 use super::configuration::{Configuration, LINES, SITES, site_of};
