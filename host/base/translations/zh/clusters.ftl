@@ -343,6 +343,7 @@ cluster-shard = 分片 { $index }
 cluster-shard-all-copies-one-place = 分片 { $index } 的所有副本都在主机 { $host }：请在别处添加从节点
 cluster-shard-all-copies-one-place-site = 分片 { $index } 的所有副本都在站点 { $site }：请在别处添加从节点
 cluster-shard-being-drained = 分片 { $to } 正在清空
+cluster-loss-undecided = 分片 { $index } 丢失了写入，而 { $replica } 上仍有这些写入：等待故障转移，或等待该损失被接受
 cluster-shard-changing-master = 分片 { $index } 正在主从切换
 cluster-shard-changing-master-already = 分片 { $index } 已在主从切换中
 cluster-shard-has = 分片 { $index }；集群的分片为 0 到 { $count }

@@ -150,8 +150,14 @@ impl<'a> Door<'a> {
         transfer: &Transfer,
         warrant: Warrant,
     ) -> Result<Transfer, NodeError> {
-        let source = self.admit(self.node_of(&transfer.source)?, warrant).await?;
+        let source = self.admit_end(&transfer.source, warrant).await?;
         Ok(Transfer { source, ..transfer.clone() })
+    }
+
+    /// Admits one end of a migration. If the caller has named a process there, commands go to that one alone.
+    async fn admit_end(self, end: &NodeAccess, warrant: Warrant) -> Result<NodeAccess, NodeError> {
+        let admitted = self.admit(self.node_of(end)?, warrant).await?;
+        Ok(NodeAccess { process: end.process.clone().or(admitted.process), ..admitted })
     }
 
     fn node_of(self, access: &NodeAccess) -> Result<&'a Node, NodeError> {
@@ -476,7 +482,7 @@ impl Door<'_> {
     /// in those slots.
     pub(crate) async fn migrate(self, transfer: &Transfer) -> Result<Started, NodeError> {
         let transfer = self.admit_source(transfer, Warrant::Own).await?;
-        let target = self.admit(self.node_of(&transfer.target)?, Warrant::Own).await?;
+        let target = self.admit_end(&transfer.target, Warrant::Own).await?;
         self.commands()?.migrate(&Transfer { target, ..transfer }).await
     }
 
@@ -516,7 +522,7 @@ impl Door<'_> {
     }
 
     async fn admit_target(self, transfer: &Transfer) -> Result<Transfer, NodeError> {
-        let target = self.admit(self.node_of(&transfer.target)?, Warrant::Undo).await?;
+        let target = self.admit_end(&transfer.target, Warrant::Undo).await?;
         Ok(Transfer { target, ..transfer.clone() })
     }
 

@@ -117,7 +117,13 @@ impl Migrator<'_> {
             Ok(transfer) => transfer,
             Err(error) => return NextStep::Retry(error.to_message()),
         };
-        let ends = Endpoints { transfer, from, to };
+        let mut ends = Endpoints { transfer, from, to };
+        if cluster.uses_gossip()
+            && job.state.is_under_way()
+            && let Err(reason) = self.keep_to_checked_processes(cluster, &mut ends).await
+        {
+            return NextStep::Wait(reason);
+        }
         let (engine, door) = (self.nodes.engine(cluster), self.nodes.door(cluster));
         if let Err(error) = self.close_leftovers(cluster, job, target).await {
             return NextStep::Postpone(error.to_message());

@@ -5,6 +5,7 @@ use portolan_types::{Message, ToMessage as _, message};
 
 use super::Migrator;
 use super::next::{Arrived, Endpoints, NextStep, Start, arrived};
+use super::restarts::{changing_master, undecided_loss};
 use crate::control::Readings;
 use crate::migration::{Job, Step};
 use crate::model::{Cluster, Shard};
@@ -108,10 +109,10 @@ impl Migrator<'_> {
         let is_changing =
             |shard: &Shard| shard.handover.is_some() || shard.is_switching && cluster.uses_gossip();
         if let Some(index) = [from, to].into_iter().find(|at| is_changing(&cluster.shards[*at])) {
-            return Some(message!(
-                "cluster-shard-changing-master",
-                "shard {index} is changing its master"
-            ));
+            return Some(changing_master(index));
+        }
+        if let Some(reason) = [from, to].into_iter().find_map(|at| undecided_loss(cluster, at)) {
+            return Some(reason);
         }
         if job.receiver.is_some() {
             return Some(message!(

@@ -7,17 +7,31 @@
 use futures_util::future::join_all;
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
-use portolan_engine::{ClusterState, MigrationState, Role};
+use portolan_engine::{ClusterState, MigrationState, Role, Transfer};
 use portolan_types::{Message, message};
 
 use super::Migrator;
-use super::next::NextStep;
+use super::next::{Endpoints, NextStep};
 use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::events::writes_lost;
 use crate::keys;
 use crate::migration::{ImportProcess, Job, Migrations};
 use crate::model::{Cluster, Node, Shard};
+
+pub(super) fn changing_master(index: usize) -> Message {
+    message!("cluster-shard-changing-master", "shard {index} is changing its master")
+}
+
+/// Why no slots move from or to a shard whose master has lost writes that a replica still has. A failover to that
+/// replica could no longer bring back the keys of slots that have left, and would lose those that have arrived.
+pub(super) fn undecided_loss(cluster: &Cluster, index: usize) -> Option<Message> {
+    let replica = cluster.shards[index].loss.as_ref()?.kept_by.as_ref()?;
+    Some(message!(
+        "cluster-loss-undecided",
+        "shard {index} has lost writes that {replica} still has: it waits for a failover, or for the loss to be accepted"
+    ))
+}
 
 impl Migrator<'_> {
     /// Returns why a migration must wait, if the shard's master is new or has restarted and the leader has not yet
@@ -29,12 +43,36 @@ impl Migrator<'_> {
         let is_new =
             cluster.shards[index].replaced.is_some() || master.was_restarted_since_added(&probe);
         if is_new && readings.of(&master.id).is_none() {
-            return Some(message!(
-                "cluster-shard-changing-master",
-                "shard {index} is changing its master"
-            ));
+            return Some(changing_master(index));
         }
         readings.unchecked(master, &probe)
+    }
+
+    /// Restricts a transfer to the processes whose data the leader has checked, or says why it must wait.
+    ///
+    /// Each look at a Redis or Valkey migration moves keys and slots. A source that has restarted without its keys would
+    /// hand its slots over empty, and the replica that has the keys would then drop them. Keys that went to such a target
+    /// would be lost when its replica takes over.
+    pub(super) async fn keep_to_checked_processes(
+        &self,
+        cluster: &Cluster,
+        ends: &mut Endpoints,
+    ) -> Result<(), Message> {
+        let readings = Readings::load(self.store, self.cluster_ref).await;
+        // The cluster is read again after the readings, which also get a restarted master's process once it is replaced.
+        let now = self.store.here(self.cluster_ref).await.ok().flatten();
+        let Transfer { source, source_id, target, target_id, .. } = &mut ends.transfer;
+        for (index, id, access) in [(ends.from, source_id, source), (ends.to, target_id, target)] {
+            let master = now.as_ref().and_then(|it| it.document.shard_of(id)?.master());
+            let reading = readings.of(id);
+            let is_new = cluster.shards[index].replaced.is_some() && reading.is_none();
+            if is_new || master.is_none_or(|it| it.id != *id) {
+                return Err(changing_master(index));
+            }
+            undecided_loss(cluster, index).map_or(Ok(()), Err)?;
+            access.process = reading.and_then(|it| it.process);
+        }
+        Ok(())
     }
 
     /// Returns a reason to delay a migration if one of its Kvrocks masters has an old topology. A source still thinks
