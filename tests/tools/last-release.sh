@@ -20,8 +20,6 @@ if [ ! -x "$release/portolan" ]; then
   git archive "$commit" | tar --extract --touch --directory "$work/source"
   # A path of its own keeps the release's crates apart from the checkout's: see .cargo/config.toml.
   cp .cargo/rustc.sh "$work"
-  # The release names the compiler of its time, which this machine need not have.
-  cp rust-toolchain.toml "$work/source"
   (cd "$work/source" && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER=$work/rustc.sh \
     cargo build --locked --workspace --target-dir "$work/target" --bin portolan >&2)
   mv "$work/target/debug/portolan" "$release/portolan"

@@ -6,7 +6,7 @@ import { isBuilding } from "./log.js";
 
 function randomBytes(length) {
   if (isBuilding) throw new Error("the top level runs once, during the build: take random values in a function");
-  return getRandomBytes(length);
+  return getRandomBytes(BigInt(length));
 }
 
 Math.random = () => {

@@ -1,4 +1,5 @@
 // Moves one range from the shard with the most slots to the one with the fewest. wit/policy.wit has the rules.
+// Its 64-bit integers, such as ids, times and sizes, are BigInt values.
 
 export const policy = {
   describe: () => ({
