@@ -8,6 +8,7 @@
 
 mod contested;
 mod gauges;
+mod in_progress;
 mod plans;
 mod round;
 mod scheduler;
@@ -36,6 +37,7 @@ use portolan_types::now_ms;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::in_progress::RoundsInProgress;
 pub use self::plans::{ActionView, ChangeError, PlanView};
 pub(crate) use self::scheduler::Scheduler;
 pub(crate) use self::statuses::{ZoneStatuses, by_zone, zone_troubles};
@@ -75,6 +77,7 @@ pub struct Reconciler {
     /// answers.
     pub(crate) inboxes: Arc<Inboxes>,
     pub(crate) statuses: ZoneStatuses,
+    pub(crate) in_progress: Arc<RoundsInProgress>,
     pub(crate) options: SteeringOptions,
     pub(crate) meter: Arc<Meter>,
 }
@@ -155,14 +158,15 @@ impl Reconciler {
         zone: Option<&str>,
         provider: Option<&str>,
     ) -> Result<Vec<PlanView>, SteeringError> {
-        let key = match zone {
-            Some(zone) => {
-                let zone = zone_name(zone)?;
-                self.store.check_managed(&zone)?;
-                keys::apply(&zone)
+        let name = zone.map(zone_name).transpose()?;
+        let key = match &name {
+            Some(name) => {
+                self.store.check_managed(name)?;
+                keys::apply(name)
             }
             None => keys::APPLY.to_owned(),
         };
+        self.in_progress.ended(&self.store.member, name.as_ref()).await;
         let mut plans: Vec<PlanView> = self.plans(zone, provider).await?.collect().await;
         plans.retain(|plan| !self.store.is_watched(&plan.zone));
         let is_stored = self.store.member.has_feature(Feature::Mirrors);

@@ -114,6 +114,7 @@ impl Steering {
             planner: Arc::clone(&planner),
             inboxes: Arc::clone(&verifier.inboxes),
             statuses: ZoneStatuses::new(&store),
+            in_progress: Arc::default(),
             options,
             meter: Arc::clone(&meter),
         });
@@ -188,6 +189,7 @@ impl Steering {
     /// the zones in the desired state.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         leaders_quota::answer(&self.connections);
+        self.reconciler.in_progress.answer(&self.store.member);
         crate::connections::provider_tests::answer(&self.connections);
         let member = self.member();
         let lead = |term, worker| Arc::clone(&self).lead(term, worker);

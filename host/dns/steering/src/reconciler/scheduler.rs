@@ -320,6 +320,7 @@ impl Scheduler {
         }
         self.gauges.remove(copy);
         self.reconciler.statuses.forget(copy);
+        self.reconciler.in_progress.forget(copy);
         self.reconciler.inboxes.reset(copy);
         self.reconciler.inboxes.watched.forget(copy);
     }
@@ -439,6 +440,7 @@ impl Scheduler {
                 cause.leads_to(&span);
             }
             let round = self.running.spawn(async move {
+                let _in_progress = reconciler.in_progress.begin(&this);
                 let round = Round {
                     reconciler: &reconciler,
                     gauges: &gauges,
