@@ -53,7 +53,7 @@ async fn a_cluster_is_shown_as_tables_and_a_map_of_its_slots() {
     let addrs = stage.seeds();
     let wide = addrs.iter().map(String::len).max().unwrap();
     let node = |shard: &str, role: &str, addr: &str, id: &str| {
-        format!("{shard:<5}  {role:<6}  {addr:<wide$}  {id}")
+        format!("{shard:<5}  {role:<7}  {addr:<wide$}  {id}")
     };
     let (half, none) = ("█".repeat(32), "·".repeat(32));
     let expected = [

@@ -115,7 +115,7 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     shop.shows(&format!("{set} --policy nothing"), "no plugin `nothing`").await;
     shop.shows(
         &format!("{set} --policy shed-load --policy-setting max_percent=0"),
-        "policy.settings.max_percent",
+        "the setting max_percent of shed-load is wrong",
     )
     .await;
     shop.run(&format!("{set} --policy shed-load --policy-hold 1s --capacity sh=1000")).await;

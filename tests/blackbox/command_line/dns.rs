@@ -280,7 +280,7 @@ async fn every_failure_of_steering_is_a_sentence_and_has_its_exit_code() {
         ("dns services show nothing", 3, "nothing"),
         ("dns sites set sh", 2, "--line"),
         ("dns sites set sh --file /nowhere", 2, "/nowhere"),
-        ("dns sites set sh --weight 0", 1, "at weight"),
+        ("dns sites set sh --weight 0", 1, "`weight` is 0"),
         ("dns services set shop --zone other.example --record www", 3, "other.example"),
         ("dns services set shop --zone example.com --record www --sites nowhere", 1, "nowhere"),
         ("dns providers set ali --credential-file access-key-id=/nowhere", 2, "/nowhere"),

@@ -8,7 +8,7 @@ from servers import CART_QUERY
 
 # The name of the screenshot, the address, and a text that the page has.
 PAGES = [
-    ("overview", "/ui/", "Its clients were sent"),
+    ("overview", "/ui/", "No name points to a dead server"),
     ("timeline", "/ui/timeline?subject=gz&kind=incident&since=2h+ago", "begins: the site gz is down"),
     ("incidents", "/ui/incidents", "the site gz is down"),
     ("incident", "/ui/incident?number=1", "Services hit"),
@@ -142,9 +142,10 @@ def test_the_timeline_incidents_and_availability_are_chinese(world, visit):
         inspect(page, f"{path.partition('?')[0]}-chinese")
 
 
-def test_the_overview_leads_with_services_and_its_sections_fold_away_on_a_phone(world, visit):
+def test_the_overview_leads_with_troubles_and_services_and_its_sections_fold_away_on_a_phone(world, visit):
     page = visit(world, "/ui/")
-    expect(page.locator("#content h2").first).to_have_text("Services")
+    expect(page.locator("#content h2").first).to_contain_text("Needs attention")
+    expect(page.locator("#content h2").filter(has_text="Services").first).to_be_visible()
     expect(page.locator(".holdings [data-key=gz] h3")).to_contain_text("down")
     page.set_viewport_size({"width": 360, "height": 740})
     assert page.locator("header").bounding_box()["height"] < 90

@@ -86,7 +86,7 @@ def test_a_long_pause_is_left_to_the_daemon(run, vendor, habit, pause):
 
 def test_the_daemon_learns_how_long_to_pause(run, vendor):
     once(vendor, throttled("30"), "POST")
-    assert "retry_after: Some(30s)" in run("test", fails=True)
+    assert "asked for a pause of 30s" in run("test", fails=True)
 
 
 def test_a_retry_waits_for_a_short_pause(run, vendor):
@@ -139,7 +139,7 @@ def test_another_exception_is_reported_with_its_message_and_place(run, language)
 @pytest.mark.parametrize("answer", [BROKEN, (None, "")], ids=["500", "lost"])
 def test_a_write_that_may_have_been_made_stays_unknown_and_is_not_repeated(run, vendor, habit, answer):
     once(vendor, answer, "POST")
-    assert "Err(UnknownOutcome(" in run("test", habit, fails=True)
+    assert 'answered "the outcome is unknown: ' in run("test", habit, fails=True)
     assert [it.method for it in vendor.requests].count("POST") == 1
 
 

@@ -543,6 +543,9 @@ fn did(result: &Result<Outcome, ProviderError>) -> String {
         Ok(Outcome::Applied) => "accepted it".to_owned(),
         Ok(Outcome::Already) => "reported that nothing needs to change".to_owned(),
         Ok(Outcome::Stale) => "reported that the set has changed meanwhile".to_owned(),
+        Err(error @ ProviderError::Throttled { retry_after: Some(pause), .. }) => {
+            format!("answered \"{error}\", and asked for a pause of {pause:?}")
+        }
         Err(error) => format!("answered \"{error}\""),
     }
 }

@@ -3,7 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use portolan_engine::simulated::{ConfigFile, Cut, Persistence, Release, Reply, ServerId, Setup};
+use portolan_engine::simulated::{
+    ConfigFile, Cut, Damage, Persistence, Release, Reply, ServerId, Setup,
+};
+use portolan_engine::{SlotRange, hash_slot};
+use portolan_shards::MigrationRequest;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
@@ -103,6 +107,43 @@ fn a_restored_master_keeps_its_data_and_wins_with_consent() {
             });
         }
     }
+}
+
+/// The slot would leave without its keys, and the replica that has them would drop them.
+#[test]
+fn no_slot_leaves_a_master_whose_lost_keys_a_replica_keeps() {
+    simulate(async {
+        let (persistence, file) = (Persistence::AppendOnly, ConfigFile::Rewritable);
+        let setup = Setup { is_clustered: true, persistence, file, ..Setup::new(Release::Redis7) };
+        let layout = Layout { shards: 3, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
+        let stage = RedisStage::new(0, layout, None);
+        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        sleep(WARM_UP).await;
+        let slot = SlotRange::single(hash_slot("b")).unwrap();
+        let (world, owner) = (&stage.world, || stage.journal.cluster().owner(slot));
+        let [master, replica] = [0, 1].map(|it| stage.servers()[it]);
+        assert_eq!((owner(), stage.master(0)), (Some(0), Some(master)));
+        write(&stage, master, "{b}", 0..50).await;
+        sleep(WARM_UP).await;
+
+        world.kill(replica);
+        world.kill(master);
+        world.damage(master, Damage::AllData);
+        world.restart(master);
+        sleep(WARM_UP).await;
+        let request = MigrationRequest { target: 1, ..Default::default() };
+        stage.shards().migrator.migrate_slots(NAMESPACE, CLUSTER, &[slot], request).await.unwrap();
+        sleep(3 * WARM_UP).await;
+        let loss = stage.journal.cluster().shards[0].loss.clone();
+        assert!(loss.is_some_and(|it| it.kept_by.is_some()));
+        assert_eq!(owner(), Some(0));
+
+        world.restart(replica);
+        sleep(5 * WARM_UP).await;
+        let story = stage.trace.lines.lock().join("\n");
+        assert_eq!(owner(), Some(1), "{story}");
+        assert_eq!(world.contents(stage.master(1).unwrap()).len(), 50, "{story}");
+    });
 }
 
 /// The snapshot of a drained queue has more keys than any live node, just like a backup.
