@@ -117,7 +117,7 @@ def test_a_person_is_known_to_every_member_and_to_the_audit_until_signing_out(co
 
 def test_nobody_has_a_role_by_default_and_a_removed_group_ends_the_sessions(company, visit):
     expect(log_in(company.visit_provider(visit), "eve").get_by_role("alert")).to_contain_text(
-        re.compile('no rule.*`groups` is "sre-alumni"')
+        re.compile('no rule.*groups is "sre-alumni"')
     )
     eventually("the audit", lambda: "sre-alumni" in json.dumps(company.daemon.call("GET", "/api/v1/audit")))
     ann, bob = (session_of(log_in(company.visit_provider(visit), it)) for it in ["ann", "bob"])
