@@ -145,7 +145,7 @@ def test_the_timeline_incidents_and_availability_are_chinese(world, visit):
 def test_the_overview_leads_with_troubles_and_services_and_its_sections_fold_away_on_a_phone(world, visit):
     page = visit(world, "/ui/")
     expect(page.locator("#content h2").first).to_contain_text("Needs attention")
-    expect(page.locator("#content h2").filter(has_text="Services").first).to_be_visible()
+    expect(page.locator("#content h2:not(.verdict *)").first).to_have_text("Services")
     expect(page.locator(".holdings [data-key=gz] h3")).to_contain_text("down")
     page.set_viewport_size({"width": 360, "height": 740})
     assert page.locator("header").bounding_box()["height"] < 90
