@@ -154,8 +154,7 @@ impl Forecaster {
         scenario: &Scenario,
         effort: Effort,
     ) -> Result<Forecast, SitesError> {
-        let leader = self.member.leadership().borrow().leader;
-        let Some(leader) = leader.filter(|it| *it != self.member.id()) else {
+        let Some(leader) = self.member.other_leader() else {
             return self.here(scenario, effort).await;
         };
         // Serializing the question to JSON cannot fail, because it contains only plain data.

@@ -143,8 +143,7 @@ impl StatusMonitor {
     /// The lag of the replicas of the cluster `namespace/name`. It is empty if no leader answers.
     pub async fn lags(&self, cluster: &str) -> LagHistory {
         let Domains { member, shards, .. } = &self.domains;
-        let leader = member.leadership().borrow().leader;
-        match leader.filter(|it| *it != member.id()) {
+        match member.other_leader() {
             Some(id) => peers::ask(member, id, LAGS, cluster.into())
                 .await
                 .ok()

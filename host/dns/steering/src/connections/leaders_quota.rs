@@ -24,9 +24,8 @@ const WITHIN: Duration = Duration::from_secs(30);
 /// Waits until the leader, which tracks each DNS provider's API quota, allows this member a read. Returns at once if
 /// this member is the leader or no leader is known.
 pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
-    let leader = member.leadership().borrow().leader;
     let requests = quotas.take_count();
-    if let Some(leader) = leader.filter(|leader| *leader != member.id()) {
+    if let Some(leader) = member.other_leader() {
         // Serializing a name and a number cannot fail, so the default is never used.
         let question = serde_json::to_vec(&(binding, requests)).unwrap_or_default();
         if let Err(error) = member.ask(leader, TOPIC, question, WITHIN).await {

@@ -116,8 +116,7 @@ impl Connections {
         order: Order,
     ) -> Result<Option<ProviderTest>, SteeringError> {
         let member = &self.store.member;
-        let leader = member.leadership().borrow().leader;
-        let Some(leader) = leader.filter(|it| *it != member.id()) else {
+        let Some(leader) = member.other_leader() else {
             return self.carry_out(name, order).await;
         };
         // The request is plain data, so serializing it with serde_json cannot fail.

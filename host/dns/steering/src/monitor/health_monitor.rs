@@ -242,8 +242,7 @@ impl HealthMonitor {
     async fn call_leader(&self) {
         loop {
             self.observations.turned.notified().await;
-            let leader = self.store.member.leadership().borrow().leader;
-            match leader.filter(|id| *id != self.store.member.id()) {
+            match self.store.member.other_leader() {
                 Some(id) => {
                     drop(peers::ask::<()>(&self.store.member, id, TURNED, Vec::new()).await)
                 }

@@ -346,6 +346,11 @@ impl Member {
         self.core().leadership.clone()
     }
 
+    /// The leader, unless there is none or it is this member.
+    pub fn other_leader(&self) -> Option<MemberId> {
+        self.core().leadership.borrow().leader.filter(|it| *it != self.id())
+    }
+
     /// Whether this member follows a leader that it has heard from within this time. That leader may have
     /// lost its quorum since.
     pub fn hears_leader(&self, within: Duration) -> bool {

@@ -54,7 +54,7 @@ impl Inheritance {
         loop {
             let before = std::mem::replace(&mut last, steering.store.snapshot());
             self.remember(before, &last);
-            if member.leadership().borrow().leader.is_some_and(|it| it != member.id()) {
+            if member.other_leader().is_some() {
                 let (recorded, snapshot) =
                     (member.modified(SPACE, HEAD), steering.store.snapshot());
                 let kept = &mut *self.recorded.lock();
