@@ -17,7 +17,7 @@ use crate::{SteeringError, SteeringStore, keys};
 pub const MAX_COPIES: u8 = 3;
 
 /// Identifies one hosted copy of a DNS zone. A zone has one copy for each provider that serves it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ZoneCopy {
     pub zone: ZoneName,
     /// The number that tells this provider's copy of the zone from the other providers' copies; below [`MAX_COPIES`]. A

@@ -158,16 +158,14 @@ impl Reconciler {
         zone: Option<&str>,
         provider: Option<&str>,
     ) -> Result<Vec<PlanView>, SteeringError> {
-        let name = zone.map(zone_name).transpose()?;
-        let key = match &name {
+        let key = match &zone.map(zone_name).transpose()? {
             Some(name) => {
                 self.store.check_managed(name)?;
                 keys::apply(name)
             }
             None => keys::APPLY.to_owned(),
         };
-        self.in_progress.ended(&self.store.member, name.as_ref()).await;
-        let mut plans: Vec<PlanView> = self.plans(zone, provider).await?.collect().await;
+        let mut plans: Vec<PlanView> = self.plans_for(zone, provider, true).await?.collect().await;
         plans.retain(|plan| !self.store.is_watched(&plan.zone));
         let is_stored = self.store.member.has_feature(Feature::Mirrors);
         let asked = ApplyRequest {

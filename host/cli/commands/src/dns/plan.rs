@@ -143,7 +143,7 @@ fn last_rejection(plans: &[PlanView]) -> Option<u64> {
 }
 
 fn is_done(plan: &PlanView) -> bool {
-    plan.error.is_none() && changes_left(plan) == 0
+    plan.error.is_none() && !plan.provisional && changes_left(plan) == 0
 }
 
 /// The error of a zone that still has pending changes, if the server reports one.
@@ -186,6 +186,8 @@ mod tests {
             from_value(plan).unwrap()
         };
         assert!(is_done(&plan("none", "as wanted", Value::Null)));
+        let unchanged = plan("none", "as wanted", Value::Null);
+        assert!(!is_done(&PlanView { provisional: true, ..unchanged }));
         assert!(!is_done(&plan("create", "not there", Value::Null)));
         let waiting = "waiting: the last change may not show yet";
         assert!(!is_done(&plan("none", waiting, Value::Null)));

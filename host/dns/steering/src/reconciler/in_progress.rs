@@ -1,95 +1,102 @@
-//! The rounds that the leader is running, for requests that must not overtake them.
+//! The rounds that the leader began before the last request to sync, and still runs.
 //!
-//! A round may still write what was desired when it began. A plan that is made meanwhile can find nothing to do, just
-//! before that write undoes what is desired now.
+//! Such a round may still write what was desired when it began. A plan that is made meanwhile can find nothing to do,
+//! just before that write undoes what is desired now. So plans say whether one runs.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
 use portolan_dns::ZoneName;
 use portolan_steering_store::ZoneCopy;
-use tokio::time::timeout;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use serde::{Deserialize, Serialize};
+
+use crate::monitor::peers;
 
 const TOPIC: &str = "steering/rounds";
-/// How long a request waits for rounds. A provider that hangs must not keep the others' plans from the caller.
-const WITHIN: Duration = Duration::from_secs(5);
 
-/// For each zone at each provider, a token that is cancelled when its latest round has ended.
+/// The latest round of each zone at each provider.
 #[derive(Default)]
-pub(crate) struct RoundsInProgress(Mutex<BTreeMap<ZoneCopy, CancellationToken>>);
+pub(crate) struct RoundsInProgress(Mutex<BTreeMap<ZoneCopy, LatestRound>>);
+
+struct LatestRound {
+    /// Alive for as long as the round runs.
+    running: Weak<()>,
+    is_before_sync: bool,
+}
+
+/// Asks for the earlier rounds of one zone, or of all.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Question {
+    pub(super) zone: Option<ZoneName>,
+    /// Whether this is a request to sync, so that all rounds that run now count as earlier.
+    pub(super) is_sync: bool,
+}
 
 impl RoundsInProgress {
-    /// Registers the handler through which other members wait.
+    /// Registers the handler through which other members ask.
     pub(crate) fn answer(self: &Arc<Self>, member: &Member) {
-        let shared = Arc::clone(self);
-        member.on_ask(TOPIC, move |question| {
-            let rounds = Arc::clone(&shared);
-            async move {
-                if let Ok(zone) = serde_json::from_slice::<Option<ZoneName>>(&question) {
-                    rounds.ended_here(zone.as_ref()).await;
-                }
-                Vec::new()
-            }
+        peers::answer(member, self, TOPIC, |rounds, question| {
+            serde_json::from_slice(question).ok().map(|it| rounds.earlier_here(&it))
         });
     }
 
     /// Notes a round until the guard is dropped.
-    pub(super) fn begin(&self, copy: &ZoneCopy) -> DropGuard {
-        let ended = CancellationToken::new();
-        self.0.lock().insert(copy.clone(), ended.clone());
-        ended.drop_guard()
+    pub(super) fn begin(&self, copy: &ZoneCopy) -> Arc<()> {
+        let guard = Arc::new(());
+        let round = LatestRound { running: Arc::downgrade(&guard), is_before_sync: false };
+        self.0.lock().insert(copy.clone(), round);
+        guard
     }
 
     pub(super) fn forget(&self, copy: &ZoneCopy) {
         self.0.lock().remove(copy);
     }
 
-    /// Waits until the leader has ended the rounds that it now runs for one zone, or for all.
-    pub(super) async fn ended(&self, member: &Member, zone: Option<&ZoneName>) {
-        let leader = member.leadership().borrow().leader;
-        let Some(leader) = leader.filter(|it| *it != member.id()) else {
-            return self.ended_here(zone).await;
+    /// Where the leader still runs an earlier round. A leader of 0.4.0 does not say.
+    pub(super) async fn earlier(&self, member: &Member, question: &Question) -> BTreeSet<ZoneCopy> {
+        let Some(leader) = member.other_leader() else {
+            return self.earlier_here(question);
         };
         // Serializing a name cannot fail.
-        let question = serde_json::to_vec(&zone).unwrap_or_default();
-        if let Err(error) = member.ask(leader, TOPIC, question, WITHIN).await {
-            tracing::debug!(reason = error.reason.as_str(), "the leader's rounds are not awaited");
-        }
+        let question = serde_json::to_vec(question).unwrap_or_default();
+        peers::ask(member, leader, TOPIC, question).await.ok().flatten().unwrap_or_default()
     }
 
-    async fn ended_here(&self, zone: Option<&ZoneName>) {
-        let is_asked = |copy: &ZoneCopy| zone.is_none_or(|it| *it == copy.zone);
-        let running = {
-            let all = self.0.lock();
-            let asked = all.iter().filter(|(copy, _)| is_asked(copy));
-            Vec::from_iter(asked.map(|(_, ended)| ended.clone().cancelled_owned()))
-        };
-        let _ = timeout(WITHIN, join_all(running)).await;
+    fn earlier_here(&self, Question { zone, is_sync }: &Question) -> BTreeSet<ZoneCopy> {
+        let mut earlier = BTreeSet::new();
+        for (copy, round) in self.0.lock().iter_mut() {
+            if zone.as_ref().is_none_or(|it| *it == copy.zone) {
+                round.is_before_sync |= is_sync;
+                if round.is_before_sync && round.running.strong_count() > 0 {
+                    earlier.insert(copy.clone());
+                }
+            }
+        }
+        earlier
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt as _;
     use portolan_steering_store::zone_name;
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_request_waits_for_the_running_round_of_its_zone_and_for_no_later_one() {
+    #[test]
+    fn only_a_round_that_a_sync_of_its_zone_has_met_is_earlier_and_only_while_it_runs() {
         let [ours, other] = ["a.test", "b.test"].map(|it| zone_name(it).unwrap());
         let (rounds, copy) = (RoundsInProgress::default(), ZoneCopy::first(&ours));
+        let count = |zone: &ZoneName, is_sync| {
+            rounds.earlier_here(&Question { zone: Some(zone.clone()), is_sync }).len()
+        };
         let running = rounds.begin(&copy);
-        assert!(rounds.ended_here(Some(&other)).now_or_never().is_some());
-        let mut waiting = Box::pin(rounds.ended_here(Some(&ours)));
-        assert!((&mut waiting).now_or_never().is_none());
+        assert_eq!([count(&other, true), count(&ours, false)], [0, 0]);
+        assert_eq!([count(&ours, true), count(&ours, false)], [1, 1]);
         drop(running);
+        assert_eq!(count(&ours, false), 0);
         let _next = rounds.begin(&copy);
-        assert!(waiting.now_or_never().is_some());
+        assert_eq!(count(&ours, false), 0);
     }
 }

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::Reconciler;
+use super::in_progress::Question;
 use crate::catalogue::RefusalView;
 use crate::planner::ended_abnormally;
 
@@ -43,6 +44,10 @@ pub struct PlanView {
     pub warnings: Vec<RefusalView>,
     /// The number of unmanaged record sets in the zone.
     pub unmanaged: usize,
+    /// Whether the leader is still at work on what was desired before the last request to sync. That work may add to
+    /// the changes, so even a plan without changes is not final.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub provisional: bool,
 }
 
 /// One planned action on a record set, in a [`PlanView`].
@@ -89,6 +94,16 @@ impl Reconciler {
         zone: Option<&str>,
         provider: Option<&str>,
     ) -> Result<BoxStream<'static, PlanView>, SteeringError> {
+        self.plans_for(zone, provider, false).await
+    }
+
+    /// The [`plans`](Self::plans) for a preview, or for a request to sync.
+    pub(super) async fn plans_for(
+        self: &Arc<Self>,
+        zone: Option<&str>,
+        provider: Option<&str>,
+        is_sync: bool,
+    ) -> Result<BoxStream<'static, PlanView>, SteeringError> {
         let zone = zone.map(zone_name).transpose()?;
         let copies = self.store.copies(Linearizable).await?;
         let provider = copies.provider(provider, zone.as_ref())?;
@@ -96,13 +111,17 @@ impl Reconciler {
             Some(zone) => copies.select([zone], provider.as_ref()),
             None => copies.select(&self.store.desired_zones(Stale).await?, provider.as_ref()),
         };
+        // Ask before any zone is read: a round that has ended by now cannot outdate the plan.
+        let question = Question { zone: zone.clone(), is_sync };
+        let earlier = self.in_progress.earlier(&self.store.member, &question).await;
         match (&zone, &copies[..]) {
             // If the planned changes of only one zone at one provider are requested, an error there fails the whole
             // request.
             (Some(_), [only]) => {
                 let survey = self.planner.survey(&only.copy, Scope::Zone, Stale);
-                let plan = survey.await?.plan;
-                return Ok(stream::iter([self.with_errors(only, plan).await?]).boxed());
+                let plan = self.with_errors(only, survey.await?.plan).await?;
+                let provisional = earlier.contains(&only.copy);
+                return Ok(stream::iter([PlanView { provisional, ..plan }]).boxed());
             }
             (Some(zone), _) => self.planner.check_desired(zone).await?,
             (None, _) => {}
@@ -112,10 +131,12 @@ impl Reconciler {
             // Spawn a task, so that planning uses another core and frees its slot however slowly the caller reads.
             let plan = Arc::clone(&reconciler).plan_of(active.clone());
             let task = AbortOnDropHandle::new(tokio::spawn(plan.instrument(span.clone())));
+            let provisional = earlier.contains(&active.copy);
             // A problem in one zone, or at one provider, does not hide the planned changes of the others.
-            task.map(|ended| {
+            task.map(move |ended| {
                 let plan = ended.unwrap_or_else(|error| Err(ended_abnormally(&error)));
-                plan.unwrap_or_else(|error| PlanView::failed(active, &error))
+                let plan = plan.unwrap_or_else(|error| PlanView::failed(active, &error));
+                PlanView { provisional, ..plan }
             })
         });
         Ok(plans.buffered(AHEAD).boxed())
@@ -172,6 +193,7 @@ impl PlanView {
             refused: Vec::new(),
             warnings: Vec::new(),
             unmanaged: 0,
+            provisional: false,
         }
     }
 }
@@ -217,6 +239,7 @@ impl From<Plan> for PlanView {
             refused: plan.refused.into_iter().map(view).collect(),
             warnings: plan.warnings.into_iter().chain(plan.refused_texts).map(view).collect(),
             unmanaged: plan.unmanaged,
+            provisional: false,
         }
     }
 }

@@ -243,3 +243,25 @@ async fn failover_cancels_a_slow_write_that_is_completed_later() {
     eventually("the import is complete", || twin.all().len() == 60).await;
     work.stop().await;
 }
+
+#[tokio::test]
+async fn plans_are_provisional_for_as_long_as_a_round_from_before_the_sync_writes() {
+    let stage = Stage::new().await;
+    let (work, twin) = (stage.rig.work(), &stage.rig.twin);
+    stage.serves(HOME).await;
+    eventually("all stands", || twin.all().len() == 41).await;
+    twin.fail_apply(ApplyFault::HangAfter(2));
+    stage.import("example.com", 20).await;
+    twin.hanging.acquire().await.unwrap().forget();
+
+    let reconciler = &stage.rig.steering.reconciler;
+    let is_provisional = async || reconciler.plan(None).await.unwrap()[0].provisional;
+    assert!(!is_provisional().await);
+    assert!(reconciler.apply(None, None).await.unwrap()[0].provisional);
+    assert!(is_provisional().await);
+
+    // The failover ends the round that hangs.
+    stage.home_fails().await;
+    assert!(!is_provisional().await);
+    work.stop().await;
+}
