@@ -57,10 +57,13 @@ pub struct ShardView {
     pub slot_ranges: Option<Vec<SlotRange>>,
     /// The index of the shard to which this shard's slots are migrating, or -1 for none.
     pub target_shard_index: i64,
-    /// The slots that are migrating away.
+    /// The slots that are migrating away. For Redis and Valkey, the lowest of them that has not moved yet.
     pub migrating_slot: MovingSlots,
-    /// The slots that are migrating here.
+    /// The slots that are migrating here. For Redis and Valkey, the lowest of them that has not moved yet.
     pub import_slot: MovingSlots,
+    /// All slots of the running migration, if the shard is its source or its target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moving_slots: Option<SlotRange>,
     /// The shard's id. Unlike its index, it stays the same when earlier shards are deleted.
     pub id: u64,
     /// The attributes that the operator has given the shard for balancing policies.
@@ -289,7 +292,15 @@ impl ClusterView {
         if let Some(job) = moving
             && let Some((from, to)) = job.ends(cluster)
         {
-            let slots = MovingSlots(Some(job.slots));
+            let slots = MovingSlots(match cluster.uses_gossip() {
+                true => {
+                    cluster.remaining_slots(job.slots, to).iter().next().and_then(SlotRange::single)
+                }
+                false => Some(job.slots),
+            });
+            for end in [from, to] {
+                view.shards[end].moving_slots = Some(job.slots);
+            }
             view.shards[from].migrating_slot = slots;
             view.shards[from].target_shard_index = i64::try_from(to).unwrap_or(-1);
             view.shards[to].import_slot = slots;
@@ -299,6 +310,16 @@ impl ClusterView {
 }
 
 impl ShardView {
+    /// The slots of the running migration, if the shard is its source.
+    pub fn leaving(&self) -> Option<SlotRange> {
+        self.migrating_slot.0.map(|named| self.moving_slots.unwrap_or(named))
+    }
+
+    /// The slots of the running migration, if the shard is its target.
+    pub fn arriving(&self) -> Option<SlotRange> {
+        self.import_slot.0.map(|named| self.moving_slots.unwrap_or(named))
+    }
+
     fn of(shard: &Shard, reveal: Reveal) -> Result<Self, ShardsError> {
         let nodes = shard.nodes.iter();
         Ok(Self {
@@ -307,6 +328,7 @@ impl ShardView {
             target_shard_index: -1,
             migrating_slot: MovingSlots(None),
             import_slot: MovingSlots(None),
+            moving_slots: None,
             id: shard.id,
             traits: shard.traits.clone(),
             loss: shard.loss.clone().filter(|loss| !loss.is_accepted),

@@ -37,7 +37,8 @@ pub(super) fn overview(
     let moving = shards.clone().filter_map(|(index, it)| {
         Some(format!(
             "\nMoving: slots {} from shard {index} to shard {}",
-            it.migrating_slot.0?, it.target_shard_index
+            it.leaving()?,
+            it.target_shard_index
         ))
     });
     let mut parts = vec![headline(name, cluster) + watched + &String::from_iter(moving), nodes];
@@ -122,7 +123,7 @@ fn node_rows((index, shard): (usize, &ShardView)) -> impl Iterator<Item = [Strin
 
 fn moves(shard: &ShardView) -> String {
     let to = or_empty(usize::try_from(shard.target_shard_index).ok());
-    let (leaving, arriving) = (shard.migrating_slot.0, shard.import_slot.0);
+    let (leaving, arriving) = (shard.leaving(), shard.arriving());
     let leaving = leaving.map(|slots| format!("{slots} to shard {to}"));
     let arriving = arriving.map(|slots| format!("{slots} arriving"));
     let moves: Vec<String> = leaving.into_iter().chain(arriving).collect();

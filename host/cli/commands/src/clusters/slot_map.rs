@@ -54,10 +54,10 @@ fn cell(shard: &ShardView, column: u16, columns: u16) -> char {
         return NONE;
     };
     let moves = |moving: Option<SlotRange>| moving.is_some_and(|moving| moving.overlaps(range));
-    if moves(shard.migrating_slot.0) {
+    if moves(shard.leaving()) {
         return LEAVING;
     }
-    if moves(shard.import_slot.0) {
+    if moves(shard.arriving()) {
         return ARRIVING;
     }
     let own = shard.slots().iter().filter_map(|own| own.common(range));
@@ -89,7 +89,7 @@ fn legend(shards: &[ShardView], columns: u16) -> String {
     };
     let mut text =
         format!("One column is {each} slots. {FULL} all of them, {SOME} some, {NONE} none");
-    if shards.iter().any(|shard| shard.migrating_slot.0.is_some()) {
+    if shards.iter().any(|shard| shard.leaving().is_some()) {
         text += &format!(", {LEAVING} leaving, {ARRIVING} arriving");
     }
     text

@@ -97,7 +97,7 @@ fn shard_fault(shard: &ShardView) -> Option<String> {
     if shard.loss.is_some() {
         return Some("has lost writes, and nobody has accepted that".to_owned());
     }
-    let slots = shard.migrating_slot.0?;
+    let slots = shard.leaving()?;
     Some(format!("is migrating the slots {slots}"))
 }
 

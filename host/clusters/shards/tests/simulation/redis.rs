@@ -21,6 +21,7 @@ mod journal;
 mod layout;
 mod ledger;
 mod patience;
+mod progress;
 mod recovery;
 mod restores;
 mod sentinels;

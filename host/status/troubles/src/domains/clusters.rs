@@ -397,6 +397,7 @@ mod tests {
             target_shard_index: -1,
             migrating_slot: MovingSlots(None),
             import_slot: MovingSlots(None),
+            moving_slots: None,
             id: 1,
             traits: ShardTraits::default(),
             loss: None,
