@@ -62,7 +62,10 @@ async fn connect(socket: SocketAddr) -> io::Result<Box<dyn Stream>> {
     if let Some(world) = crate::simulated::World::installed() {
         return world.stream(socket).await;
     }
-    Ok(Box::new(TcpStream::connect(socket).await?))
+    let stream = TcpStream::connect(socket).await?;
+    // Several tasks share a connection. Nagle's algorithm would hold one's request back for a round trip after another's.
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
 }
 
 /// Connects without TLS. All addresses of a host name are tried at once, because one of them may drop packets.
