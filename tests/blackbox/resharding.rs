@@ -8,6 +8,7 @@ mod expiry;
 mod fit;
 mod handover;
 mod reused_servers;
+mod scanning;
 mod second_copy;
 mod value_types;
 mod waiting_clients;

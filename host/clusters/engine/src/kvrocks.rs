@@ -63,7 +63,7 @@ pub struct Kvrocks {
     /// The connections on which keys are read, so that probes do not wait behind them.
     slow_links: NodeConnections,
     writes: Arc<Mutex<HashMap<NodeAddr, probe::WriteProbe>>>,
-    cursor: Arc<Mutex<contents::LastCursor>>,
+    cursor: Arc<Mutex<Option<contents::LastCursor>>>,
 }
 
 impl Kvrocks {

@@ -27,8 +27,16 @@ const START: &[u8] = b"0";
 /// A `SCAN` for a prefix looks at 50 slots and then returns a cursor. With a prefix that no key has, it skips them.
 const NO_KEY: &[u8] = b"\xff\xffportolan*";
 
-/// The cursor from which the last measurement began, and its node. The next step of a migration begins nearby.
-pub(super) type LastCursor = Option<(NodeAddr, Vec<u8>)>;
+/// The cursor from which the last measurement began. The next step of a migration begins there too.
+#[derive(Clone)]
+pub(super) struct LastCursor {
+    node: NodeAddr,
+    cursor: Vec<u8>,
+    /// The slot of the key that followed the cursor, if that was before the measured slots.
+    next_slot: Option<u16>,
+    /// The first slot that the measurement has left for a later step.
+    left_from: Option<u16>,
+}
 
 type Page = (Vec<u8>, Vec<Vec<u8>>);
 
@@ -59,6 +67,10 @@ impl Kvrocks {
                 }
                 if contents.filled.last().is_none_or(|it| it.slot != key.slot) {
                     if depth.is_reached_by(keys, bytes) {
+                        let mut kept = self.cursor.lock();
+                        if let Some(kept) = kept.as_mut().filter(|it| it.node == node.addr) {
+                            kept.left_from = Some(key.slot);
+                        }
                         return Ok(Contents { left_from: Some(key.slot), ..contents });
                     }
                     contents
@@ -91,30 +103,40 @@ impl Kvrocks {
 
     /// A cursor shortly before the keys of `slot`. A cursor is used only if a key of an earlier slot follows it, so a
     /// stale one cannot skip a key of `slot`.
+    ///
+    /// It does not skip over the slots of a migration's earlier steps. Their keys are deleted, and for each slot that it
+    /// skips the server would pass all of them, while its other clients wait.
     async fn cursor_before(&self, node: &NodeAccess, slot: u16) -> Result<Vec<u8>, NodeError> {
-        let kept =
-            self.cursor.lock().clone().filter(|(at, _)| *at == node.addr).map(|(_, cursor)| cursor);
-        let (mut found, mut tried) = (START.to_vec(), kept.unwrap_or_else(|| START.to_vec()));
-        let mut reached = None;
+        let kept = self.cursor.lock().clone().filter(|it| it.node == node.addr);
+        let after_step = kept.as_ref().filter(|it| Some(slot) <= it.left_from);
+        let near_enough = after_step.and_then(|it| it.next_slot);
+        let mut tried = kept.map_or_else(|| START.to_vec(), |it| it.cursor);
+        let (mut found, mut reached) = (START.to_vec(), None);
         loop {
-            let mut commands = Pipeline::new();
-            commands
-                .add_command(scan(&tried, "1"))
-                .add_command(scan(&tried, "1"))
-                .arg("MATCH")
-                .arg(NO_KEY);
-            let ((_, first), (further, _)): (Page, Page) =
-                self.slow_links.ask_all(node, &commands).await?;
+            let (_, first): Page = self.slow_links.ask(node, &scan(&tried, "1")).await?;
             let at = first.first().map(|key| slot_of(key)).filter(|at| *at < slot);
             if at > reached {
-                (found, tried, reached) = (tried, further, at);
+                (found, reached) = (tried, at);
+                if at == near_enough {
+                    break;
+                }
+                let mut skip = scan(&found, "1");
+                let (further, _): Page =
+                    self.slow_links.ask(node, skip.arg("MATCH").arg(NO_KEY)).await?;
+                tried = further;
             } else if reached.is_none() && tried != START {
                 tried = START.to_vec();
             } else {
-                *self.cursor.lock() = Some((node.addr.clone(), found.clone()));
-                return Ok(found);
+                break;
             }
         }
+        *self.cursor.lock() = Some(LastCursor {
+            node: node.addr.clone(),
+            cursor: found.clone(),
+            next_slot: reached,
+            left_from: None,
+        });
+        Ok(found)
     }
 
     /// Measures keys. A string takes one command, and only the other keys are asked for their type.
