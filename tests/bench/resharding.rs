@@ -1,7 +1,8 @@
 //! A scale-out from three to four shards while a client is at work, beside the servers' own tools.
 //!
-//! Every run gets new servers, which Portolan has made a cluster of. Portolan's time begins with the request for a plan,
-//! so it includes the measuring. A rival runs after the daemon has ended.
+//! Every run gets new servers, which Portolan has made a cluster of. Portolan's time begins with the request for a plan.
+//! It is judged with and without the making of that plan, which measures the whole cluster as no rival does. A rival runs
+//! after the daemon has ended.
 
 mod by_hand;
 mod client;
@@ -21,7 +22,7 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use self::client::{Experience, Worker};
-use crate::verdict::{Verdict, at_least, at_most, figure, ratios};
+use crate::verdict::{Verdict, at_least, at_most, ratios};
 use crate::{largest, may_make_networks, median, progress};
 
 const ROUNDS: usize = 3;
@@ -41,7 +42,8 @@ enum Mover {
 }
 
 struct Run {
-    seconds: f64,
+    plan_s: f64,
+    move_s: f64,
     client: Experience,
     round_trip_ms: f64,
 }
@@ -65,10 +67,13 @@ pub(crate) async fn measure(is_quick: bool, rounds: usize) -> Vec<Verdict> {
         verdicts.extend(compare(&format!("{flavour} on loopback"), goal, &ours, &theirs));
         if rival != Mover::RedisCli {
             let stepped = run(flavour, keys, None, Mover::ByHand(STEPS)).await;
-            verdicts.push(figure(
-                format!("{flavour} by hand in steps of Portolan's size, s"),
-                stepped.seconds,
-            ));
+            let move_s = median(Vec::from_iter(ours.iter().map(|it| it.move_s)));
+            let what = format!("{flavour}: rate of the move ÷ by hand in steps of Portolan's size");
+            verdicts.push(at_least(what, goal, stepped.move_s / move_s).beside([
+                ("Portolan, s", move_s),
+                ("rival, s", stepped.move_s),
+                ("rival's longest stall, ms", stepped.client.longest_stall_ms),
+            ]));
         }
     }
     if may_make_networks("resharding at a distance") {
@@ -89,16 +94,19 @@ pub(crate) async fn measure(is_quick: bool, rounds: usize) -> Vec<Verdict> {
     verdicts
 }
 
-fn compare(place: &str, goal: f64, ours: &[Run], theirs: &[Run]) -> [Verdict; 2] {
-    let [our_s, their_s] =
-        [ours, theirs].map(|runs| Vec::from_iter(runs.iter().map(|it| it.seconds)));
+fn compare(place: &str, goal: f64, ours: &[Run], theirs: &[Run]) -> [Verdict; 3] {
+    let rate = |what: &str, seconds: fn(&Run) -> f64| {
+        let [our_s, their_s] = [ours, theirs].map(|runs| Vec::from_iter(runs.iter().map(seconds)));
+        let rates = ratios(&their_s, &our_s);
+        at_least(format!("{place}: rate of {what} ÷ the rival's"), goal, median(rates.clone()))
+            .of_rounds(&rates)
+            .beside([("Portolan, s", median(our_s)), ("rival, s", median(their_s))])
+    };
     let [our_ms, their_ms] =
         [ours, theirs].map(|runs| largest(runs.iter().map(|it| it.client.longest_stall_ms)));
-    let rates = ratios(&their_s, &our_s);
     [
-        at_least(format!("{place}: rate of resharding ÷ the rival's"), goal, median(rates.clone()))
-            .of_rounds(&rates)
-            .beside([("Portolan, s", median(our_s)), ("rival, s", median(their_s))]),
+        rate("the move", |it| it.move_s),
+        rate("plan and move", |it| it.plan_s + it.move_s),
         at_most(
             format!("{place}: a client's longest stall, ms"),
             STALL_GOAL_MS.max(their_ms.ceil()),
@@ -134,12 +142,17 @@ async fn run(flavour: Flavour, keys: usize, network: Option<&Arc<Network>>, move
     let cluster = (mover == Mover::Portolan).then_some(cluster);
     // Without a distance, the client rests between its commands, so that it leaves the two cores to the move.
     let (worker, began) = (Worker::start(&servers, keys, network.is_none()).await, Instant::now());
+    let mut plan_s = 0.0;
     match (mover, &cluster) {
-        (_, Some(cluster)) => rebalance(cluster).await,
+        (_, Some(cluster)) => {
+            start_rebalancing(cluster).await;
+            plan_s = began.elapsed().as_secs_f64();
+            all_moves_end(cluster).await;
+        }
         (Mover::ByHand(parts), _) => by_hand::move_all(&servers, &moves_of(&plan), parts).await,
         _ => redis_cli(&servers[0], network).await,
     }
-    let (seconds, client) = (began.elapsed().as_secs_f64(), worker.stop().await);
+    let (move_s, client) = (began.elapsed().as_secs_f64() - plan_s, worker.stop().await);
     let mut reader = ClusterClient::of(&servers);
     for number in (0..keys).step_by(997) {
         assert!(
@@ -147,8 +160,8 @@ async fn run(flavour: Flavour, keys: usize, network: Option<&Arc<Network>>, move
             "key {number} is lost"
         );
     }
-    eprintln!("  {seconds:.2} s, {client:?}");
-    Run { seconds, client, round_trip_ms }
+    eprintln!("  plan {plan_s:.2} s, move {move_s:.2} s, {client:?}");
+    Run { plan_s, move_s, client, round_trip_ms }
 }
 
 async fn fill(servers: &[RedisServer], keys: usize) {
@@ -207,10 +220,14 @@ async fn round_trip_ms(cluster: &ManagedCluster) -> f64 {
     median(times)
 }
 
-async fn rebalance(cluster: &ManagedCluster) {
+async fn start_rebalancing(cluster: &ManagedCluster) {
     let client = cluster.client().waiting(Duration::from_secs(60));
     let reply = client.post(&format!("{CLUSTER}/rebalance"), &json!({"dry_run": false})).await;
     assert_eq!(reply.status / 100, 2, "{}", reply.body);
+}
+
+async fn all_moves_end(cluster: &ManagedCluster) {
+    let client = cluster.client();
     loop {
         let jobs =
             client.get(&format!("{CLUSTER}/migrations")).await.json()["data"]["migrations"].take();

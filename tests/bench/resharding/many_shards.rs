@@ -25,7 +25,7 @@ pub(super) async fn measure(is_quick: bool) -> Vec<Verdict> {
         let keys = shards * KEYS_PER_SHARD;
         fill(&servers, keys).await;
         let (began, client) = (Instant::now(), cluster.client().waiting(Duration::from_secs(60)));
-        let reply = client.get(&format!("{CLUSTER}/load")).await;
+        let reply = client.get(&format!("{CLUSTER}/load?measure=now")).await;
         assert_eq!(reply.status, 200, "{}", reply.body);
         verdicts.push(figure(
             format!("the load of {shards} shards with {keys} keys, s"),
