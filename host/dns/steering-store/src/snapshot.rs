@@ -398,6 +398,12 @@ impl SteeringSnapshot {
         services.filter(|it| it.check_at(code).is_some() && it.runs_at(code))
     }
 
+    /// Whether a service with this domain name runs at a site.
+    pub fn is_served_at(&self, domain: &DomainName, code: &SiteCode) -> bool {
+        let mut services = self.index.named(domain).filter_map(|it| self.services.get(it));
+        services.any(|it| it.document.runs_at(code))
+    }
+
     /// Why a service cannot run at one of its sites that has a host name, if it cannot.
     pub fn host_conflict(&self, service: &Service) -> Option<Message> {
         let named = |domain: &DomainName| {

@@ -1,13 +1,14 @@
 //! Sites that are given by a host name: the leader resolves the name, and stores the addresses like detected addresses.
 
 mod resolution;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use portolan_consensus::Space;
-use portolan_dns::{Family, SiteCode};
+use portolan_dns::{DomainName, Family, SiteCode};
 use portolan_lines::{CnameTarget, SiteHost};
 use portolan_steering_store::{
     EventKind, SteeringError, SteeringSnapshot, keys, put_if, revision_of,
@@ -17,11 +18,13 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::resolution::{Answers, RETRY, Resolution};
+use self::writer::Writer;
 use crate::verify::ZoneVerifier;
 
 /// Runs one resolver task for each site with a host name, and starts and stops tasks as the sites change.
 pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
     let mut tasks: BTreeMap<String, (SiteHost, AbortOnDropHandle<()>)> = BTreeMap::new();
+    let (writer, _writing) = Writer::start(verifier.store.clone());
     let mut snapshots = verifier.store.snapshots.subscribe();
     loop {
         let sites = snapshots.borrow_and_update().sites.clone();
@@ -33,7 +36,8 @@ pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
             if let Some(host) = &site.document.host
                 && !tasks.contains_key(key)
             {
-                let task = keep_resolving(Arc::clone(verifier), key.clone(), host.clone());
+                let task =
+                    keep_resolving(Arc::clone(verifier), writer.clone(), key.clone(), host.clone());
                 let task = AbortOnDropHandle::new(tokio::spawn(task));
                 tasks.insert(key.clone(), (host.clone(), task));
             }
@@ -45,7 +49,7 @@ pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
 }
 
 /// Resolves a site's host name repeatedly and stores the addresses. `key` is the site's key in the snapshot.
-async fn keep_resolving(verifier: Arc<ZoneVerifier>, key: String, host: SiteHost) {
+async fn keep_resolving(verifier: Arc<ZoneVerifier>, writer: Writer, key: String, host: SiteHost) {
     let mut resolution = Resolution::new(host.name.clone());
     loop {
         let ask = async |family| {
@@ -54,7 +58,7 @@ async fn keep_resolving(verifier: Arc<ZoneVerifier>, key: String, host: SiteHost
             (family, answer.await)
         };
         let answers = join_all(Family::ALL.map(ask)).await.into_iter().collect();
-        let pause = match record(&verifier, &key, &mut resolution, answers).await {
+        let pause = match record(&verifier, &writer, &key, &mut resolution, answers).await {
             Ok(()) => resolution.pause(),
             Err(error) => {
                 tracing::debug!(site = key, %error, "resolved addresses not stored");
@@ -68,6 +72,7 @@ async fn keep_resolving(verifier: Arc<ZoneVerifier>, key: String, host: SiteHost
 /// Updates the site's stored addresses from the resolver's answers, if they have changed.
 async fn record(
     verifier: &ZoneVerifier,
+    writer: &Writer,
     key: &str,
     resolution: &mut Resolution,
     mut answers: Answers,
@@ -102,24 +107,22 @@ async fn record(
     let event = event.map(|text| (EventKind::Address, text));
     let txn = put_if(keys::detected_addresses(code), revision_of(&stored), &after);
     let txn = txn.guard(Space::Steering, keys::site(code), site.modified);
-    let events = verifier.store.events();
-    events.commit(txn, event.as_slice()).await.map(drop)
+    writer.commit(txn, event).await
 }
 
 /// Rejects a DNS answer for a site's host name if its CNAME chain passes through a service that runs at this site. That
 /// would be circular: the service's records are built from the site's addresses.
 fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnapshot) {
-    let services = snapshot.services.values().map(|it| &it.document);
-    let names = services.filter(|it| it.runs_at(code));
-    for name in names.filter_map(|service| service.domain().ok()) {
-        for answer in answers.values_mut() {
-            let mut chain = answer.iter().flat_map(|it| &it.chain);
-            if chain.any(|it| it == name.as_str()) {
-                *answer = Err(message!(
-                    "dns-leads-back-serve",
-                    "it leads back to {name}, which it is to serve"
-                ));
-            }
+    for answer in answers.values_mut() {
+        let chain = answer.iter().flat_map(|it| &it.chain);
+        let served = chain
+            .filter_map(|it| DomainName::parse(it).ok())
+            .find(|it| snapshot.is_served_at(it, code));
+        if let Some(name) = served {
+            *answer = Err(message!(
+                "dns-leads-back-serve",
+                "it leads back to {name}, which it is to serve"
+            ));
         }
     }
 }
