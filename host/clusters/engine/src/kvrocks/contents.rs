@@ -111,11 +111,12 @@ impl Kvrocks {
         let after_step = kept.as_ref().filter(|it| Some(slot) <= it.left_from);
         let near_enough = after_step.and_then(|it| it.next_slot);
         let mut tried = kept.map_or_else(|| START.to_vec(), |it| it.cursor);
-        let (mut found, mut reached) = (START.to_vec(), None);
+        let (mut found, mut reached, mut skips) = (START.to_vec(), None, 0);
         loop {
             let (_, first): Page = self.slow_links.ask(node, &scan(&tried, "1")).await?;
             let at = first.first().map(|key| slot_of(key)).filter(|at| *at < slot);
-            if at > reached {
+            // From the start, the first skip gets no further than the node's first key, however high its slot is.
+            if at > reached || (at == reached && skips == 1) {
                 (found, reached) = (tried, at);
                 if at == near_enough {
                     break;
@@ -123,7 +124,7 @@ impl Kvrocks {
                 let mut skip = scan(&found, "1");
                 let (further, _): Page =
                     self.slow_links.ask(node, skip.arg("MATCH").arg(NO_KEY)).await?;
-                tried = further;
+                (tried, skips) = (further, skips + 1);
             } else if reached.is_none() && tried != START {
                 tried = START.to_vec();
             } else {
