@@ -114,13 +114,17 @@ impl Redis {
         if *attempts >= OWN_ATTEMPTS {
             return Ok(None);
         }
-        if let Some(answer) = self.if_available(source, &["CLUSTER", "GETSLOTMIGRATIONS"]).await? {
+        let status = ["CLUSTER", "MIGRATION", "STATUS", "ALL"];
+        let (of_valkey, of_redis) = tokio::join!(
+            self.if_available(source, &["CLUSTER", "GETSLOTMIGRATIONS"]),
+            self.if_available(source, &status)
+        );
+        if let Some(answer) = of_valkey? {
             let own = AtomicMigrations::of(Dialect::Valkey, &answer);
             let is_usable = own.is_running(transfer) || may_import(&self.links, transfer).await?;
             return Ok(is_usable.then_some(own));
         }
-        let status = ["CLUSTER", "MIGRATION", "STATUS", "ALL"];
-        if self.if_available(source, &status).await?.is_none() {
+        if of_redis?.is_none() {
             return Ok(None);
         }
         let answer = self.if_available(target, &status).await?;

@@ -19,9 +19,13 @@ use crate::slots::{SlotRange, SlotSet};
 
 impl Redis {
     pub(super) async fn start_transfer(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        let (source, target) = self.both_views(transfer).await?;
-        self.fits(transfer).await?;
-        let Some(own) = self.atomic_migrations(transfer).await? else {
+        let (views, fits, own) = tokio::join!(
+            self.both_views(transfer),
+            self.fits(transfer),
+            self.atomic_migrations(transfer)
+        );
+        let ((source, target), ()) = (views?, fits?);
+        let Some(own) = own? else {
             return Ok(Started::Accepted);
         };
         if own.is_running(transfer) {

@@ -13,7 +13,7 @@ const SLOTS_AT_ONCE: usize = 64;
 const GROUP_TIME: Duration = Duration::from_millis(8);
 /// The bounds of a group's slots with keys. Opening a group takes two round trips, which two `MIGRATE` hide. Near
 /// servers gain from more, because they rewrite their topology file after each request that changes it.
-const WIDTH: (u128, u128) = (2, 16);
+const WIDTH: (u128, u128) = (2, 32);
 
 /// The keys of one slot that one `MIGRATE` moves.
 #[derive(Debug, Default)]
@@ -108,6 +108,6 @@ mod tests {
         let width = width_for(Duration::from_millis(5));
         let groups = std::iter::repeat_with(|| take_group(&mut slots, width).len());
         assert_eq!(Vec::from_iter(groups.take(7)), [2, 4, 1, 1, 1, 1, 0]);
-        assert_eq!((width, width_for(Duration::from_micros(300))), (2, 16));
+        assert_eq!((width, width_for(Duration::from_micros(200))), (2, 32));
     }
 }

@@ -30,7 +30,8 @@ pub(super) struct Sent {
     pub(super) keys: u64,
     /// Whether the source has no key of the group any more, in any database.
     pub(super) is_empty: bool,
-    /// How long a `MIGRATE` took on average, if any was needed.
+    /// How long the quickest `MIGRATE` took, if any was needed. The others have also waited for the other stages, which
+    /// costs a narrow group as much as a wide one.
     pub(super) pace: Option<Duration>,
 }
 
@@ -65,16 +66,17 @@ impl Stages<'_> {
 
     /// Moves the keys of an open group. For a big slot, it stops at the deadline.
     pub(super) async fn empty(&self, group: &[Slot]) -> Result<Sent, NodeError> {
-        let (slots, began) = (numbers(group, |it| it.at_source), Instant::now());
+        let slots = numbers(group, |it| it.at_source);
         let batches =
             Vec::from_iter(group.iter().map(|it| &it.batch).filter(|it| !it.keys.is_empty()));
-        let (mut keys, mut is_empty) = (0, slots.is_empty());
+        let (mut keys, mut is_empty, mut pace) = (0, slots.is_empty(), None);
         for (at, batch) in batches.iter().enumerate() {
             let counted = if at + 1 == batches.len() { &slots[..] } else { &[] };
+            let began = Instant::now();
             is_empty = self.migrate(batch, counted).await?;
+            pace = Some(began.elapsed().min(pace.unwrap_or(Duration::MAX)));
             keys += batch.keys.len() as u64;
         }
-        let pace = began.elapsed().checked_div(batches.len() as u32);
         let is_late =
             |keys| keys > 0 && group.iter().any(|it| it.is_big) && Instant::now() > self.deadline;
         while !is_empty && !is_late(keys) {
