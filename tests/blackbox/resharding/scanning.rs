@@ -1,10 +1,11 @@
-//! What measuring the steps of a migration costs the source.
+//! What measuring plans and steps costs the source.
 
 use portolan_tests::{Flavour, RedisOptions, Resp};
 use serde_json::json;
 
-use super::cluster::two_shards;
-use crate::stage::{config_set, on_servers};
+use super::cluster::{KEYS, two_shards, with_data};
+use crate::scene::Scene;
+use crate::stage::{config_set, key_in, on_servers};
 
 fn count_of(word: &str, answer: &Resp) -> usize {
     match answer {
@@ -13,18 +14,49 @@ fn count_of(word: &str, answer: &Resp) -> usize {
     }
 }
 
+/// Moves slots from the first shard, and returns the commands that it has got meanwhile.
+async fn commands_of_move(scene: &Scene, slots: &str) -> Resp {
+    config_set(&scene.nodes[0], "slowlog-max-len", "100000").await;
+    config_set(&scene.nodes[0], "slowlog-log-slower-than", "0").await;
+    scene.moves(json!({"target": 1, "slot": slots})).await;
+    scene.nodes[0].call(&["SLOWLOG", "GET", "100000"]).await
+}
+
 // A `SCAN` with `MATCH` skips slots, and passes all deleted keys for each of them. Other clients wait meanwhile.
 on_servers!(later_steps_do_not_skip_over_the_slots_that_have_left: kvrocks);
 async fn later_steps_do_not_skip_over_the_slots_that_have_left(flavour: Flavour) {
     let mut scene = two_shards(&RedisOptions::new(flavour), 1).await;
     scene.fill(90..=90, 1).await;
     scene.fill(100..=163, 32).await;
-    config_set(&scene.nodes[0], "slowlog-max-len", "100000").await;
-    config_set(&scene.nodes[0], "slowlog-log-slower-than", "0").await;
-    scene.moves(json!({"target": 1, "slot": "100-163"})).await;
-
-    let commands = scene.nodes[0].call(&["SLOWLOG", "GET", "100000"]).await;
+    let commands = commands_of_move(&scene, "100-163").await;
     let [skips, steps] = ["MATCH", "MIGRATE"].map(|word| count_of(word, &commands));
     assert!((1..=steps / 2).contains(&skips), "{skips} skips in {steps} steps");
     scene.has_lost_nothing().await;
+}
+
+on_servers!(no_step_lists_the_slots_that_stay: kvrocks);
+async fn no_step_lists_the_slots_that_stay(flavour: Flavour) {
+    const STAYING: usize = 20_000;
+    let mut scene = two_shards(&RedisOptions::new(flavour), 1).await;
+    let tags = Vec::from_iter((100..1_100).map(key_in));
+    let pairs = tags.iter().cycle().zip(0..STAYING);
+    scene
+        .write_pairs(pairs.map(|(tag, n)| (format!("{{{tag}}}{n}"), "v".to_owned())).collect())
+        .await;
+    scene.fill(1_100..=1_163, 32).await;
+    let commands = commands_of_move(&scene, "1100-1163").await;
+    let [pages, steps] = ["500", "MIGRATE"].map(|word| count_of(word, &commands));
+    let most = steps * STAYING / 500 / 4;
+    assert!((steps..=most).contains(&pages), "{pages} pages of 500 keys in {steps} steps");
+    scene.has_lost_nothing().await;
+}
+
+on_servers!(a_plan_measures_each_key_once: redis_7);
+async fn a_plan_measures_each_key_once(flavour: Flavour) {
+    let scene = with_data(flavour, 1).await;
+    let plan = scene.plan_to_drain(json!({})).await;
+    let moves = plan["moves"].as_array().unwrap().iter();
+    assert_eq!(moves.filter_map(|it| it["keys"].as_u64()).sum::<u64>(), KEYS as u64, "{plan}");
+    let calls = scene.nodes[0].call(&["INFO", "commandstats"]).await.text();
+    assert!(calls.contains(&format!("cmdstat_memory|usage:calls={KEYS},")), "{calls}");
 }

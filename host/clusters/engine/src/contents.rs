@@ -85,7 +85,8 @@ pub struct SlotContents {
     pub bytes: u64,
     /// The size of the biggest key that was measured.
     pub biggest_key_bytes: u64,
-    /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`].
+    /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`]. A [`Depth::Survey`]
+    /// assumes the slowest type.
     pub stall: Duration,
     /// Only for Kvrocks: whether one of the keys is a stream.
     pub has_stream: bool,

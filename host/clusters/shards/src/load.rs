@@ -5,7 +5,7 @@ mod view;
 
 use std::collections::BTreeMap;
 
-use portolan_engine::{NodeId, SlotSet, Statistics, TopKeys};
+use portolan_engine::{Contents, NodeId, SlotContents, SlotRange, SlotSet, Statistics, TopKeys};
 use portolan_sandbox::migration as policy;
 use portolan_types::{Message, byte_size, message};
 use schemars::JsonSchema;
@@ -36,6 +36,10 @@ pub enum Metric {
 impl Metric {
     pub(crate) const ALL: [Self; 5] =
         [Self::Keys, Self::Bytes, Self::Ops, Self::Cpu, Self::Network];
+
+    pub(crate) fn is_rate(self) -> bool {
+        !matches!(self, Self::Keys | Self::Bytes)
+    }
 
     /// Formats an amount with its unit.
     pub fn show(self, amount: f64) -> Message {
@@ -95,6 +99,8 @@ pub(crate) struct ShardLoad {
     by_slot: BTreeMap<Metric, BTreeMap<u16, f64>>,
     /// The size of the biggest key in the slots that were scanned.
     pub(crate) biggest_key_bytes: BTreeMap<u16, u64>,
+    /// The slots that have keys, if the scan has measured every key of the shard.
+    pub(crate) scanned: Option<Vec<SlotContents>>,
     pub(crate) biggest: TopKeys,
     pub(crate) most_used: TopKeys,
     /// The keys with the most processor time, in microseconds per second.
@@ -104,6 +110,15 @@ pub(crate) struct ShardLoad {
 }
 
 impl ShardLoad {
+    /// What some of the shard's slots hold, if the scan has found all that a move of them is judged by. It does not look
+    /// up the types of big keys, on which their stall depends.
+    pub(crate) fn contents(&self, slots: SlotRange) -> Option<Contents> {
+        let is_within = |it: &&SlotContents| (slots.first()..=slots.last()).contains(&it.slot);
+        let filled = Vec::from_iter(self.scanned.as_ref()?.iter().filter(is_within).cloned());
+        let has_no_big_key = filled.iter().all(|it| it.stall.is_zero());
+        has_no_big_key.then(|| Contents { filled, ..Contents::default() })
+    }
+
     pub(crate) fn figure(&self, metric: Metric) -> Option<Figure> {
         self.figures.iter().copied().find(|it| it.metric == metric)
     }

@@ -29,6 +29,17 @@ impl From<NoPolicy> for PolicyFailure {
     }
 }
 
+/// The figures that a balancing policy decides by.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Needs {
+    /// None of single slots.
+    Totals,
+    /// The keys and bytes of single slots.
+    Sizes,
+    /// Their load as well.
+    Rates,
+}
+
 /// The installed slot balancing policies.
 #[async_trait]
 pub trait Policies: Send + Sync {
@@ -40,9 +51,9 @@ pub trait Policies: Send + Sync {
         settings: &Value,
     ) -> Result<(), PolicyFailure>;
 
-    /// Whether a balancing policy needs the figures of single slots.
-    async fn uses_statistics(&self, _policy: &str, _binding: &str) -> bool {
-        true
+    /// What has to be measured for a balancing policy.
+    async fn needs(&self, _policy: &str, _binding: &str) -> Needs {
+        Needs::Rates
     }
 
     /// Asks a balancing policy which slots to move. The answer stays within the requested limits, and moves only slots
@@ -76,9 +87,15 @@ impl Policies for Plugins {
         })
     }
 
-    async fn uses_statistics(&self, policy: &str, binding: &str) -> bool {
-        let Ok(policy) = self.policy(policy, binding) else { return true };
-        policy.uses_statistics().await.unwrap_or(true)
+    async fn needs(&self, policy: &str, binding: &str) -> Needs {
+        let Ok(policy) = self.policy(policy, binding) else { return Needs::Rates };
+        if !policy.uses_statistics().await.unwrap_or(true) {
+            Needs::Totals
+        } else if policy.uses_only_sizes().await.unwrap_or(false) {
+            Needs::Sizes
+        } else {
+            Needs::Rates
+        }
     }
 
     async fn propose(

@@ -190,6 +190,13 @@ impl MigrationPolicy {
         Ok(is_older || !self.describe().await?.metrics.is_empty())
     }
 
+    /// Whether the policy names the statistics that it can use, and none of them is a rate.
+    pub async fn uses_only_sizes(&self) -> Result<bool, CallError> {
+        let metrics = self.describe().await?.metrics;
+        let is_size = |it: &Metric| matches!(it, Metric::Keys | Metric::Bytes);
+        Ok(!metrics.is_empty() && metrics.iter().all(is_size))
+    }
+
     /// The plugin that implements this policy.
     pub fn plugin(&self) -> &Plugin {
         &self.0.plugin

@@ -161,8 +161,13 @@ impl Redis {
                     slot.biggest_key_bytes = slot.biggest_key_bytes.max(size);
                     if depth.is_survey() {
                         contents.biggest.offer(key, size);
-                    } else if size >= BIG_BYTES {
-                        slot.stall = slot.stall.max(self.stall_of(node, database, key, size).await);
+                    }
+                    if size >= BIG_BYTES {
+                        let stall = match depth.is_survey() {
+                            true => time_for(size, PACE_BY_ELEMENT),
+                            false => self.stall_of(node, database, key, size).await,
+                        };
+                        slot.stall = slot.stall.max(stall);
                     }
                 }
                 if pass.reads_frequencies {
@@ -185,9 +190,12 @@ impl Redis {
         let kind = self.links.within::<(String,)>(node, database, [ask]).await;
         let is_in_blocks =
             kind.is_ok_and(|(it,)| ["string", "list", "stream"].contains(&it.as_str()));
-        let pace = if is_in_blocks { PACE_BY_BLOCK } else { PACE_BY_ELEMENT };
-        Duration::try_from_secs_f64(bytes as f64 / pace).unwrap_or(Duration::MAX)
+        time_for(bytes, if is_in_blocks { PACE_BY_BLOCK } else { PACE_BY_ELEMENT })
     }
+}
+
+fn time_for(bytes: u64, pace: f64) -> Duration {
+    Duration::try_from_secs_f64(bytes as f64 / pace).unwrap_or(Duration::MAX)
 }
 
 pub(super) fn memory_usage(key: &[u8]) -> Cmd {

@@ -37,7 +37,9 @@ const FULLEST_SLOTS: usize = 64;
 pub(crate) enum Purpose {
     /// Only the totals of the nodes.
     Totals,
-    /// The figures of the slots, for a request.
+    /// The keys and bytes of the slots, for a request. Rates are watched for one window only.
+    Sizes,
+    /// All figures of the slots, for a request.
     Request,
     /// The same, and the hottest keys.
     HotKeys,
@@ -45,6 +47,18 @@ pub(crate) enum Purpose {
     Result,
     /// The same, for a plan that nobody reviews.
     Schedule,
+}
+
+impl Purpose {
+    /// Whether the single slots are measured.
+    pub(crate) fn has_slots(self) -> bool {
+        self != Self::Totals
+    }
+
+    /// Whether rates are watched for long enough to leave out a burst.
+    pub(crate) fn has_rates(self) -> bool {
+        !matches!(self, Self::Totals | Self::Sizes)
+    }
 }
 
 /// This member's last measurement of each cluster. Clones share the map.
@@ -121,7 +135,7 @@ impl Nodes {
             let Some((mut load, whole)) = watched else {
                 return ShardLoad::default();
             };
-            if purpose != Purpose::Totals
+            if purpose.has_slots()
                 && let Err(error) = self.scan_shard(cluster, shard, &mut load, deadline).await
             {
                 tracing::warn!(cluster = %cluster_ref, %error, "could not scan the keys of a shard");
@@ -134,7 +148,7 @@ impl Nodes {
         });
         let shards = join_all(Vec::from_iter(scans)).await;
         let load = Load { at_ms, shards, nodes };
-        if purpose != Purpose::Totals {
+        if purpose.has_slots() {
             let found = Some((Measurement::of(cluster, &load), purpose));
             let mut all = self.last_loads.0.lock();
             let last = all.entry(cluster_ref.clone()).or_default();
@@ -169,7 +183,7 @@ impl Nodes {
         };
         let mut readings = vec![read().await?];
         let windows = match purpose {
-            Purpose::Totals => 1,
+            Purpose::Totals | Purpose::Sizes => 1,
             Purpose::Schedule => WINDOWS.1,
             _ => WINDOWS.0,
         };
@@ -181,7 +195,7 @@ impl Nodes {
                 break;
             }
         }
-        let owned = (purpose != Purpose::Totals).then_some(&shard.slots);
+        let owned = purpose.has_slots().then_some(&shard.slots);
         let mut load = ShardLoad::counted(owned, &readings);
         if purpose == Purpose::HotKeys && cluster.engine == EngineKind::Redis {
             let tracked = self.door(cluster).track_hot_keys(master, WINDOW).await;
@@ -229,6 +243,7 @@ impl Nodes {
         if filled.is_empty() || !load.biggest_key_bytes.is_empty() {
             load.set((Metric::Bytes, bytes), filled.iter().map(|it| (it.slot, it.bytes as f64)));
         }
+        load.scanned = (slots == shard.slots && !is_estimate).then_some(filled);
         Ok(())
     }
 }

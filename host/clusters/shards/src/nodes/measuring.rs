@@ -84,22 +84,24 @@ impl Nodes {
     }
 
     /// Measures a move that has not begun, and estimates what cannot be measured in `time`. `None` if one of its masters
-    /// does not answer.
+    /// does not answer. `known` is what a scan has just found in the slots.
     pub(crate) async fn measure(
         &self,
         cluster: &Cluster,
         (from, to): (usize, usize),
         slots: SlotRange,
+        known: Option<Contents>,
         time: Duration,
     ) -> Option<Measurement> {
         let (source, target) = cluster.shards[from].master().zip(cluster.shards[to].master())?;
         let (engine, transfer) =
             (self.engine(cluster), self.transfer(cluster, 0, slots, source, target).ok()?);
         let method = self.in_time(cluster, engine.method(&transfer)).await.ok()?;
-        let contents = engine
-            .contents(&transfer.source, slots, Depth::Until(Instant::now() + time))
-            .await
-            .ok()?;
+        let depth = Depth::Until(Instant::now() + time);
+        let contents = match known {
+            Some(contents) => contents,
+            None => engine.contents(&transfer.source, slots, depth).await.ok()?,
+        };
         Some(Measurement { contents, method })
     }
 

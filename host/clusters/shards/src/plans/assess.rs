@@ -8,6 +8,7 @@ use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use super::PlannedMove;
+use crate::load::Load;
 use crate::migration::{Amount, Migrations, Terms, stall};
 use crate::model::Cluster;
 use crate::nodes::{Bookings, Measurement, Nodes};
@@ -22,6 +23,7 @@ pub(crate) struct Assessor<'a> {
     nodes: &'a Nodes,
     cluster: &'a Cluster,
     terms: &'a Terms,
+    scan: Option<&'a Load>,
     bookings: Bookings,
     deadline: Instant,
     moves_left: usize,
@@ -45,6 +47,7 @@ impl<'a> Assessor<'a> {
             bookings: nodes.bookings(cluster, queue).await,
             deadline: Instant::now() + time,
             moves_left: moves,
+            scan: None,
             sources: BTreeSet::new(),
             stalls: vec![],
             waiters: vec![],
@@ -53,6 +56,11 @@ impl<'a> Assessor<'a> {
             cluster,
             terms,
         }
+    }
+
+    /// Uses what a scan of the cluster has just found, instead of asking about the same keys again.
+    pub(crate) fn after(self, scan: &'a Load) -> Self {
+        Self { scan: Some(scan), ..self }
     }
 
     /// The size of a move to the shard at the index `to`, if it can be measured. Fails unless all its slots may move.
@@ -138,7 +146,8 @@ impl<'a> Assessor<'a> {
         let share = (self.deadline - Instant::now())
             / u32::try_from(self.moves_left.max(1)).unwrap_or(u32::MAX);
         self.moves_left = self.moves_left.saturating_sub(1);
-        let found = self.nodes.measure(self.cluster, ends, slots, share).await;
+        let known = self.scan.and_then(|it| it.shards.get(ends.0)?.contents(slots));
+        let found = self.nodes.measure(self.cluster, ends, slots, known, share).await;
         self.is_estimate |= found.as_ref().is_none_or(|it| it.contents.is_estimate);
         found
     }

@@ -51,7 +51,7 @@ impl Balancer {
         }
         let mut scores = BTreeMap::new();
         for plan in measured.plans.entries.iter().filter(|it| is_ripe(it, cluster, &inputs.queue)) {
-            if measured.has_statistics || plan.moves.is_empty() {
+            if measured.purpose.has_rates() || plan.moves.is_empty() {
                 scores.insert(plan.id, self.score(measured, plan).await);
             }
         }

@@ -65,7 +65,9 @@ impl Inventory {
         let last = &self.nodes.last_loads;
         let turn = last.turn(cluster_ref).await;
         let answers = last.of(cluster_ref).is_some_and(|(found, made_for)| {
-            found.version == cluster.version && (purpose != Purpose::HotKeys || made_for == purpose)
+            found.version == cluster.version
+                && made_for.has_rates()
+                && (purpose != Purpose::HotKeys || made_for == purpose)
         });
         if !answers || !last.is_resting(cluster_ref) {
             Box::pin(self.nodes.measure_load(cluster_ref, cluster, purpose, turn)).await;

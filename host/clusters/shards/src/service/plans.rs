@@ -24,7 +24,7 @@ use crate::plans::{
     Assessor, Effect, Explanation, KEPT_SNAPSHOTS, MoveChecks, Plan, PlanRequest, PlanView, Plans,
     SavedSnapshot, SnapshotInputs, snapshot,
 };
-use crate::policy::{Policies, PolicyFailure};
+use crate::policy::{Needs, Policies, PolicyFailure};
 use crate::store::ClusterStore;
 
 /// How long the moves of a plan are measured, for an operator and for a schedule. What is left after that is estimated.
@@ -60,8 +60,7 @@ impl PlanInputs {
 pub(crate) struct Measured {
     pub(super) inputs: PlanInputs,
     pub(super) load: Load,
-    /// Whether the single slots were measured.
-    pub(super) has_statistics: bool,
+    pub(super) purpose: Purpose,
     pub(crate) plans: Plans,
 }
 
@@ -105,10 +104,11 @@ impl Balancer {
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
         valid.await.map_err(policy_error)?;
-        let purpose = match self.policies.uses_statistics(&request.policy, &binding).await {
-            false => Purpose::Totals,
-            true if request.is_scheduled => Purpose::Schedule,
-            true => Purpose::Request,
+        let purpose = match self.policies.needs(&request.policy, &binding).await {
+            Needs::Totals => Purpose::Totals,
+            _ if request.is_scheduled => Purpose::Schedule,
+            Needs::Sizes => Purpose::Sizes,
+            Needs::Rates => Purpose::Request,
         };
         self.measure(&cluster_ref, purpose).await
     }
@@ -126,8 +126,7 @@ impl Balancer {
         let load =
             Box::pin(self.nodes.measure_load(cluster_ref, &inputs.stored.document, purpose, turn))
                 .await;
-        let mut measured =
-            Measured { inputs, load, has_statistics: purpose != Purpose::Totals, plans };
+        let mut measured = Measured { inputs, load, purpose, plans };
         measured.plans = Box::pin(self.learn(&measured)).await?;
         Ok(measured)
     }
@@ -148,7 +147,7 @@ impl Balancer {
                 seen: &inputs.seen,
                 barred: &inputs.barred,
                 load: &measured.load,
-                has_statistics: measured.has_statistics,
+                has_statistics: measured.purpose.has_slots(),
                 past_plans,
                 excluded: &cluster.settings.excluded_slots,
                 cool_down_ms: self.cool_down(cluster, &trigger.to_string()),
@@ -181,15 +180,17 @@ impl Balancer {
         self.store.check_steps_if(!proposed.node_changes.is_empty())?;
         let evens_out = proposed.evens_out.map(Metric::from);
         let mut plan = Plan::of(request, proposed, &inputs.checks(shown.limits.cool_down_ms));
-        self.assess(&mut plan, inputs).await;
+        self.assess(&mut plan, &measured).await;
         self.assess_changes(&mut plan, inputs).await;
         if plan.has_work() {
             let mut effect =
                 Effect::expect(cluster, &measured.load, plan.accepted(), evens_out, plan.scores());
-            effect.figures.retain(|_| !plan.moves.is_empty());
+            // A rate from a single window is too unsteady for a promise.
+            let is_steady = |it: Metric| measured.purpose != Purpose::Sizes || !it.is_rate();
+            effect.figures.retain(|it| !plan.moves.is_empty() && is_steady(it.metric));
             plan.effect = Some(effect);
         }
-        plan.warnings.extend(measured.load.gaps().filter(|_| measured.has_statistics));
+        plan.warnings.extend(measured.load.gaps().filter(|_| measured.purpose.has_slots()));
         plan.warnings.extend(measured.load.hint().filter(|_| evens_out == Some(Metric::Ops)));
         let stored =
             if self.store.has_steps() { plan.clone() } else { plan.clone().below_level_5() };
@@ -227,11 +228,12 @@ impl Balancer {
     }
 
     /// Measures the moves of a new plan, and refuses those that would do harm.
-    async fn assess(&self, plan: &mut Plan, inputs: &PlanInputs) {
+    async fn assess(&self, plan: &mut Plan, Measured { inputs, load, .. }: &Measured) {
         let time = (if plan.is_scheduled { MEASURE.1 } else { MEASURE.0 }, plan.accepted().count());
         let mut assessor =
             Assessor::new(&self.nodes, &inputs.stored.document, &inputs.queue, &plan.terms, time)
-                .await;
+                .await
+                .after(load);
         for planned in std::mem::take(&mut plan.moves) {
             plan.moves.extend(assessor.in_parts(planned, plan.is_scheduled).await);
         }
