@@ -151,7 +151,8 @@ impl Writers {
     /// Returns the report of each shard, with its name.
     pub async fn have_lost_nothing(self) -> Vec<(String, LoadReport)> {
         self.are_served().await;
-        join_all(self.0.into_iter().map(async |(shard, client, load)| {
+        // With an async closure here, incremental builds crash the compiler of Rust 1.100.
+        join_all(self.0.into_iter().map(|(shard, client, load)| async move {
             let report = load.stop().await;
             assert!(report.errors.is_empty(), "{shard}: {:?}", report.errors);
             let losses = report.verify_with(client).await;
