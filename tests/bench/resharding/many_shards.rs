@@ -12,12 +12,13 @@ const KEYS_PER_SHARD: usize = 2_500;
 
 pub(super) async fn measure(is_quick: bool) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
+    if Flavour::Kvrocks.is_missing() {
+        return verdicts;
+    }
     for shards in if is_quick { [2, 20] } else { [20, 200] } {
         progress(&format!("scanning {shards} shards"));
-        // So many servers would use both cores for their gossip with the usual timeout.
-        let options =
-            RedisOptions { node_timeout_ms: 120_000, ..RedisOptions::new(Flavour::Redis7) };
-        let servers = RedisServer::start_many(shards, &options.with("appendonly", "no")).await;
+        // The gossip of so many Redis servers would leave no processor time to anything else.
+        let servers = RedisServer::start_many(shards, &RedisOptions::new(Flavour::Kvrocks)).await;
         let cluster =
             ManagedCluster::create(Setup { members: Some(1), ..Setup::default() }, &servers, 1)
                 .await;

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use super::farm::{Farm, HOST};
 
 const ZONE: &str = "kinds.test";
+const KEY_VARIABLE: &str = "POWERDNS_KEY";
 
 /// What is applied, with the milliseconds that it takes for so many names.
 pub(super) async fn apply_ms(farm: &Farm, names: u32) -> [(String, f64); 2] {
@@ -21,21 +22,22 @@ pub(super) async fn apply_ms(farm: &Farm, names: u32) -> [(String, f64); 2] {
     );
     // In the farm's network, the lookups of the hosts reach no name server.
     let member = Daemon::new(homes[0].path(), 1).at(&farm.network, HOST).with_dns();
-    let hosts = timed(member, homes[0].path(), &with_hosts(names)).await;
+    let hosts = timed(member, homes[0].path(), &with_hosts(names), "").await;
     let member = Daemon::new(homes[1].path(), 1);
-    let survivors = timed(member, homes[1].path(), &in_survivor_mode(names, &server)).await;
+    let survivors =
+        timed(member, homes[1].path(), &in_survivor_mode(names, &server), server.key()).await;
     [
         ("`portolan apply` with host sites".to_owned(), hosts),
         ("`portolan apply` in survivor mode".to_owned(), survivors),
     ]
 }
 
-async fn timed(mut daemon: Daemon, home: &Path, state: &Value) -> f64 {
+async fn timed(mut daemon: Daemon, home: &Path, state: &Value, key: &str) -> f64 {
     daemon.start_ready().await;
     let apply = |state: &Value| {
         let (file, mut apply) = (home.join("names.json"), Command::new(binary()));
         fs::write(&file, state.to_string()).expect("write the names");
-        apply.arg("apply").arg(file).args([
+        apply.env(KEY_VARIABLE, key).arg("apply").arg(file).args([
             "--yes",
             "--server",
             &format!("http://{}", daemon.address()),
@@ -75,7 +77,7 @@ fn in_survivor_mode(names: u32, server: &PowerDns) -> Value {
     let url = format!("http://{}", server.api_address());
     let provider = json!({
         "plugin": "powerdns", "zones": [ZONE], "settings": {"url": url}, "hosts": [url],
-        "credentials": {"api-key": server.key()},
+        "credentials": {"api-key": {"env": KEY_VARIABLE}},
     });
     json!({"providers": {"own": provider}, "sites": {"a": site(1), "b": site(2)}, "services": Map::from_iter((0..names).map(service))})
 }
