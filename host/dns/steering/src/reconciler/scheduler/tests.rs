@@ -254,10 +254,10 @@ async fn plans_are_provisional_for_as_long_as_a_round_from_before_the_sync_write
     stage.import("example.com", 20).await;
     twin.hanging.acquire().await.unwrap().forget();
 
-    let reconciler = &stage.rig.steering.reconciler;
-    let is_provisional = async || reconciler.plan(None).await.unwrap()[0].provisional;
+    let (reconciler, zone) = (&stage.rig.steering.reconciler, Some("example.com"));
+    let is_provisional = async || reconciler.plan(zone).await.unwrap()[0].provisional;
     assert!(!is_provisional().await);
-    assert!(reconciler.apply(None, None).await.unwrap()[0].provisional);
+    assert!(reconciler.apply(zone, None).await.unwrap()[0].provisional);
     assert!(is_provisional().await);
 
     // The failover ends the round that hangs.
