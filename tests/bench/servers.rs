@@ -130,6 +130,12 @@ async fn pages_and_lists_ms(installation: &Installation) -> BTreeMap<String, f64
         for _ in 0..count {
             let began = Instant::now();
             let reply = client.get(path).await;
+            // The member refuses a check that would outlast its request. That misses the goal, and the other rows go on.
+            if path == SITE_CHECK && reply.status == 409 {
+                progress(&reply.body);
+                rounds.push(f64::INFINITY);
+                continue;
+            }
             assert_eq!(reply.status, 200, "{path}: {}", reply.body);
             rounds.push(began.elapsed().as_secs_f64() * 1e3);
         }
