@@ -1,5 +1,7 @@
 //! What measuring plans and steps costs the source.
 
+use std::time::Duration;
+
 use portolan_tests::{Flavour, RedisOptions, Resp};
 use serde_json::json;
 
@@ -18,6 +20,7 @@ fn count_of(word: &str, answer: &Resp) -> usize {
 async fn commands_of_move(scene: &Scene, slots: &str) -> Resp {
     config_set(&scene.nodes[0], "slowlog-max-len", "100000").await;
     config_set(&scene.nodes[0], "slowlog-log-slower-than", "0").await;
+    scene.nodes[0].call(&["SLOWLOG", "RESET"]).await;
     scene.moves(json!({"target": 1, "slot": slots})).await;
     scene.nodes[0].call(&["SLOWLOG", "GET", "100000"]).await
 }
@@ -26,11 +29,29 @@ async fn commands_of_move(scene: &Scene, slots: &str) -> Resp {
 on_servers!(later_steps_do_not_skip_over_the_slots_that_have_left: kvrocks);
 async fn later_steps_do_not_skip_over_the_slots_that_have_left(flavour: Flavour) {
     let mut scene = two_shards(&RedisOptions::new(flavour), 1).await;
-    scene.fill(90..=90, 1).await;
+    scene.fill(10..=10, 1).await;
     scene.fill(100..=163, 32).await;
     let commands = commands_of_move(&scene, "100-163").await;
     let [skips, steps] = ["MATCH", "MIGRATE"].map(|word| count_of(word, &commands));
     assert!((1..=steps / 2).contains(&skips), "{skips} skips in {steps} steps");
+    scene.has_lost_nothing().await;
+}
+
+on_servers!(a_later_migration_does_not_skip_over_the_slots_of_an_earlier_one: kvrocks);
+async fn a_later_migration_does_not_skip_over_the_slots_of_an_earlier_one(flavour: Flavour) {
+    let mut scene = two_shards(&RedisOptions::new(flavour), 1).await;
+    scene.fill(60..=263, 16).await;
+    scene.moves(json!({"target": 1, "slot": "100-163"})).await;
+    // This measures at the other node.
+    scene.moves(json!({"target": 0, "slot": "16000"})).await;
+    let commands = commands_of_move(&scene, "200-263").await;
+    assert_eq!(count_of("MATCH", &commands), 0);
+    let job = scene.job(2).await.unwrap();
+    assert_eq!(
+        (&job["slots"], &job["size"]["keys"]),
+        (&json!("200-263"), &json!(64 * 16)),
+        "{job}"
+    );
     scene.has_lost_nothing().await;
 }
 
@@ -59,4 +80,16 @@ async fn a_plan_measures_each_key_once(flavour: Flavour) {
     assert_eq!(moves.filter_map(|it| it["keys"].as_u64()).sum::<u64>(), KEYS as u64, "{plan}");
     let calls = scene.nodes[0].call(&["INFO", "commandstats"]).await.text();
     assert!(calls.contains(&format!("cmdstat_memory|usage:calls={KEYS},")), "{calls}");
+}
+
+on_servers!(a_plan_by_sizes_watches_a_busy_master_only_once: valkey);
+async fn a_plan_by_sizes_watches_a_busy_master_only_once(flavour: Flavour) {
+    let scene = with_data(flavour, 1).await;
+    let load = scene.load(Duration::ZERO).await;
+    let plan = scene.plan_to_drain(json!({})).await;
+    let figures = plan["figures"].as_array().unwrap().iter();
+    assert_eq!(Vec::from_iter(figures.map(|it| &it["metric"])), ["keys", "bytes"], "{plan}");
+    let calls = scene.nodes[0].call(&["INFO", "commandstats"]).await.text();
+    assert!(calls.contains("cmdstat_cluster|slot-stats:calls=2,"), "{calls}");
+    scene.has_served(load).await;
 }

@@ -2,6 +2,7 @@
 
 mod collections;
 mod contents;
+mod cursor;
 mod hold;
 mod log;
 mod migrate;
@@ -63,7 +64,7 @@ pub struct Kvrocks {
     /// The connections on which keys are read, so that probes do not wait behind them.
     slow_links: NodeConnections,
     writes: Arc<Mutex<HashMap<NodeAddr, probe::WriteProbe>>>,
-    cursor: Arc<Mutex<Option<contents::LastCursor>>>,
+    cursors: Arc<Mutex<HashMap<NodeAddr, cursor::LastCursor>>>,
 }
 
 impl Kvrocks {
@@ -73,7 +74,7 @@ impl Kvrocks {
             links: NodeConnections::new(client_name),
             slow_links: NodeConnections::patient(client_name, READING),
             writes: Arc::default(),
-            cursor: Arc::default(),
+            cursors: Arc::default(),
         }
     }
 

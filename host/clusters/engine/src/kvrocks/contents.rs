@@ -5,15 +5,13 @@ use redis::{Cmd, Pipeline, Value};
 
 use super::Kvrocks;
 use super::collections::{Collection, has_commands, is_one_entry, keyed};
+use super::cursor::{PAGE, Page, START, scan};
 use crate::contents::{Contents, Depth, SlotContents};
 use crate::keyslot::slot_of;
 use crate::link::command;
-use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotRange;
 
-/// How many keys one `SCAN` asks for.
-const PAGE: &str = "500";
 /// How many collections one request samples, and how many elements of each.
 const SAMPLED_AT_ONCE: usize = 64;
 const SAMPLES: u64 = 4;
@@ -22,23 +20,6 @@ const SAMPLES: u64 = 4;
 const ENTRY_BYTES: u64 = 32;
 /// The size that is assumed for a key whose type has neither a length nor `DISK USAGE`. It is that of a HyperLogLog.
 const ASSUMED_BYTES: u64 = 12 << 10;
-/// The cursor at which a scan begins, and which ends it.
-const START: &[u8] = b"0";
-/// A `SCAN` for a prefix looks at 50 slots and then returns a cursor. With a prefix that no key has, it skips them.
-const NO_KEY: &[u8] = b"\xff\xffportolan*";
-
-/// The cursor from which the last measurement began. The next step of a migration begins there too.
-#[derive(Clone)]
-pub(super) struct LastCursor {
-    node: NodeAddr,
-    cursor: Vec<u8>,
-    /// The slot of the key that followed the cursor, if that was before the measured slots.
-    next_slot: Option<u16>,
-    /// The first slot that the measurement has left for a later step.
-    left_from: Option<u16>,
-}
-
-type Page = (Vec<u8>, Vec<Vec<u8>>);
 
 impl Kvrocks {
     /// Implements [`Engine::contents`](crate::Engine::contents).
@@ -67,10 +48,6 @@ impl Kvrocks {
                 }
                 if contents.filled.last().is_none_or(|it| it.slot != key.slot) {
                     if depth.is_reached_by(keys, bytes) {
-                        let mut kept = self.cursor.lock();
-                        if let Some(kept) = kept.as_mut().filter(|it| it.node == node.addr) {
-                            kept.left_from = Some(key.slot);
-                        }
                         return Ok(Contents { left_from: Some(key.slot), ..contents });
                     }
                     contents
@@ -99,45 +76,6 @@ impl Kvrocks {
             }
             cursor = next;
         }
-    }
-
-    /// A cursor shortly before the keys of `slot`. A cursor is used only if a key of an earlier slot follows it, so a
-    /// stale one cannot skip a key of `slot`.
-    ///
-    /// It does not skip over the slots of a migration's earlier steps. Their keys are deleted, and for each slot that it
-    /// skips the server would pass all of them, while its other clients wait.
-    async fn cursor_before(&self, node: &NodeAccess, slot: u16) -> Result<Vec<u8>, NodeError> {
-        let kept = self.cursor.lock().clone().filter(|it| it.node == node.addr);
-        let after_step = kept.as_ref().filter(|it| Some(slot) <= it.left_from);
-        let near_enough = after_step.and_then(|it| it.next_slot);
-        let mut tried = kept.map_or_else(|| START.to_vec(), |it| it.cursor);
-        let (mut found, mut reached, mut skips) = (START.to_vec(), None, 0);
-        loop {
-            let (_, first): Page = self.slow_links.ask(node, &scan(&tried, "1")).await?;
-            let at = first.first().map(|key| slot_of(key)).filter(|at| *at < slot);
-            // From the start, the first skip gets no further than the node's first key, however high its slot is.
-            if at > reached || (at == reached && skips == 1) {
-                (found, reached) = (tried, at);
-                if at == near_enough {
-                    break;
-                }
-                let mut skip = scan(&found, "1");
-                let (further, _): Page =
-                    self.slow_links.ask(node, skip.arg("MATCH").arg(NO_KEY)).await?;
-                (tried, skips) = (further, skips + 1);
-            } else if reached.is_none() && tried != START {
-                tried = START.to_vec();
-            } else {
-                break;
-            }
-        }
-        *self.cursor.lock() = Some(LastCursor {
-            node: node.addr.clone(),
-            cursor: found.clone(),
-            next_slot: reached,
-            left_from: None,
-        });
-        Ok(found)
     }
 
     /// Measures keys. A string takes one command, and only the other keys are asked for their type.
@@ -253,12 +191,6 @@ fn add(slot: &mut SlotContents, key: Key, depth: Depth) {
     if key.has_groups || !has_commands(&key.type_name) {
         slot.unsendable = Some(key.type_name);
     }
-}
-
-fn scan(cursor: &[u8], count: &str) -> Cmd {
-    let mut scan = keyed("SCAN", cursor);
-    scan.arg("COUNT").arg(count);
-    scan
 }
 
 /// An integer, also as the only element of a list.

@@ -89,6 +89,12 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<TopologyNode>, Message> {
         .collect()
 }
 
+/// Reads the slots of the answering node from `CLUSTER NODES`.
+pub(super) fn parse_own_slots(text: &str) -> Result<SlotSet, Message> {
+    let own = parse_nodes(text.lines().find(|it| it.contains("myself")).unwrap_or_default())?;
+    Ok(own.into_iter().next().map(|it| it.slots).unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
