@@ -5,7 +5,7 @@ mod snapshots;
 use std::path::Path;
 
 use portolan_sandbox::migration::{
-    Budget, MigrationPolicy, PastPlan, Plan, PlanOutcome, Role, SlotRange, Snapshot, Source,
+    Budget, MigrationPolicy, Needs, PastPlan, Plan, PlanOutcome, Role, SlotRange, Snapshot, Source,
 };
 use portolan_sandbox::{CallError, PolicyError, user_cache_dir};
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ pub(crate) async fn propose(
 /// second call, ask for nothing that the daemon always refuses, and end once it is carried out.
 pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), AuthorError> {
     let (policy, settings) = validated(account).await?;
-    let has_statistics = policy.uses_statistics().await?;
+    let has_statistics = policy.needs().await? != Needs::Totals;
     let (mut changed, mut unusable, mut last_refusal) = (0, 0, String::new());
     for seed in 0..CLUSTERS {
         let mut model = Model::generate(seed, has_statistics);

@@ -86,7 +86,7 @@ pub struct SlotContents {
     /// The size of the biggest key that was measured.
     pub biggest_key_bytes: u64,
     /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`]. A [`Depth::Survey`]
-    /// assumes the slowest type.
+    /// does not estimate it.
     pub stall: Duration,
     /// Only for Kvrocks: whether one of the keys is a stream.
     pub has_stream: bool,
@@ -95,6 +95,16 @@ pub struct SlotContents {
     /// Only for Kvrocks: the keys whose elements are stored apart from their header. They are listed only for a
     /// [`Depth::Step`].
     pub collections: Vec<Vec<u8>>,
+}
+
+impl SlotContents {
+    /// The size from which a key's type is looked up, to estimate its stall.
+    pub(crate) const BIG_KEY_BYTES: u64 = 1 << 20;
+
+    /// Whether one of the keys is big enough to have a [`stall`](Self::stall).
+    pub fn has_big_key(&self) -> bool {
+        self.biggest_key_bytes >= Self::BIG_KEY_BYTES
+    }
 }
 
 /// How the keys of a migration travel.

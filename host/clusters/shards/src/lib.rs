@@ -87,7 +87,7 @@ pub use plans::{
     Effect, Explanation, NodeChange, Plan, PlanFigure, PlanRequest, PlanState, PlanView,
     PlannedMove, RejectedMove,
 };
-pub use policy::{Needs, NoPolicies, Policies, PolicyFailure};
+pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_engine::{DiskRoom, Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Snapshot, Trigger};
 pub use restored::restore_clusters;

@@ -38,7 +38,7 @@ impl Metric {
         [Self::Keys, Self::Bytes, Self::Ops, Self::Cpu, Self::Network];
 
     pub(crate) fn is_rate(self) -> bool {
-        !matches!(self, Self::Keys | Self::Bytes)
+        policy::Metric::from(self).is_rate()
     }
 
     /// Formats an amount with its unit.
@@ -115,7 +115,7 @@ impl ShardLoad {
     pub(crate) fn contents(&self, slots: SlotRange) -> Option<Contents> {
         let is_within = |it: &&SlotContents| (slots.first()..=slots.last()).contains(&it.slot);
         let filled = Vec::from_iter(self.scanned.as_ref()?.iter().filter(is_within).cloned());
-        let has_no_big_key = filled.iter().all(|it| it.stall.is_zero());
+        let has_no_big_key = !filled.iter().any(SlotContents::has_big_key);
         has_no_big_key.then(|| Contents { filled, ..Contents::default() })
     }
 

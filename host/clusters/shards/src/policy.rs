@@ -1,7 +1,7 @@
 //! The interface to migration policies, and its implementation by installed plugins.
 
 use async_trait::async_trait;
-use portolan_sandbox::migration::{Budget, NoPolicy, Plan, Snapshot};
+use portolan_sandbox::migration::{Budget, Needs, NoPolicy, Plan, Snapshot};
 use portolan_sandbox::{BindingError, CallError, Plugins};
 use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
@@ -27,17 +27,6 @@ impl From<NoPolicy> for PolicyFailure {
             _ => Self::Missing(text),
         }
     }
-}
-
-/// The figures that a balancing policy decides by.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Needs {
-    /// None of single slots.
-    Totals,
-    /// The keys and bytes of single slots.
-    Sizes,
-    /// Their load as well.
-    Rates,
 }
 
 /// The installed slot balancing policies.
@@ -89,13 +78,7 @@ impl Policies for Plugins {
 
     async fn needs(&self, policy: &str, binding: &str) -> Needs {
         let Ok(policy) = self.policy(policy, binding) else { return Needs::Rates };
-        if !policy.uses_statistics().await.unwrap_or(true) {
-            Needs::Totals
-        } else if policy.uses_only_sizes().await.unwrap_or(false) {
-            Needs::Sizes
-        } else {
-            Needs::Rates
-        }
+        policy.needs().await.unwrap_or(Needs::Rates)
     }
 
     async fn propose(

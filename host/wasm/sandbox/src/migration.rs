@@ -34,6 +34,17 @@ use crate::{Absence, CallError, Grants, Plugin, PluginKind, PluginState, Plugins
 #[derive(Clone)]
 pub struct MigrationPolicy(BoundPlugin);
 
+/// The figures that a policy decides by.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Needs {
+    /// None of single slots.
+    Totals,
+    /// The keys and bytes of single slots.
+    Sizes,
+    /// Their load as well.
+    Rates,
+}
+
 /// Why a plugin cannot be used as a policy. The text names the plugin and the available policies.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NoPolicy {
@@ -184,17 +195,15 @@ impl MigrationPolicy {
         }
     }
 
-    /// Whether the policy needs statistics of slots. The older versions get them whatever they declare.
-    pub async fn uses_statistics(&self) -> Result<bool, CallError> {
+    /// What has to be measured for the policy. The older versions get statistics of slots even if they name none.
+    pub async fn needs(&self) -> Result<Needs, CallError> {
         let is_older = matches!(self.0.version(), Version::V0_1 | Version::V0_2);
-        Ok(is_older || !self.describe().await?.metrics.is_empty())
-    }
-
-    /// Whether the policy names the statistics that it can use, and none of them is a rate.
-    pub async fn uses_only_sizes(&self) -> Result<bool, CallError> {
-        let metrics = self.describe().await?.metrics;
-        let is_size = |it: &Metric| matches!(it, Metric::Keys | Metric::Bytes);
-        Ok(!metrics.is_empty() && metrics.iter().all(is_size))
+        Ok(match &self.describe().await?.metrics[..] {
+            [] if is_older => Needs::Rates,
+            [] => Needs::Totals,
+            metrics if metrics.iter().any(|it| it.is_rate()) => Needs::Rates,
+            _ => Needs::Sizes,
+        })
     }
 
     /// The plugin that implements this policy.
@@ -208,6 +217,13 @@ impl MigrationPolicy {
         let fits = self.0.binding.fits.clone();
         let settings = fits.and_then(|()| self.0.plugin.settings(settings));
         settings.map_err(|error| CallError::Binding { at: self.0.site(function), error })
+    }
+}
+
+impl Metric {
+    /// Whether it measures load, and not size.
+    pub fn is_rate(self) -> bool {
+        !matches!(self, Self::Keys | Self::Bytes)
     }
 }
 

@@ -18,8 +18,6 @@ const AT_ONCE: usize = 1_000;
 const MOST_KEYS: u64 = 200_000;
 /// How many elements of a collection the server samples to find its size.
 const SAMPLES: &str = "32";
-/// The size from which a key's type is looked up, to estimate its stall.
-const BIG_BYTES: u64 = 1 << 20;
 /// The bytes of memory that `MIGRATE` moves in a second, for types that it encodes element by element and for those
 /// that it copies in blocks. Redis 7.0 reached 42 to 114 MiB/s and 91 to 245 MiB/s on loopback.
 const PACE_BY_ELEMENT: f64 = (50 << 20) as f64;
@@ -161,13 +159,8 @@ impl Redis {
                     slot.biggest_key_bytes = slot.biggest_key_bytes.max(size);
                     if depth.is_survey() {
                         contents.biggest.offer(key, size);
-                    }
-                    if size >= BIG_BYTES {
-                        let stall = match depth.is_survey() {
-                            true => time_for(size, PACE_BY_ELEMENT),
-                            false => self.stall_of(node, database, key, size).await,
-                        };
-                        slot.stall = slot.stall.max(stall);
+                    } else if size >= SlotContents::BIG_KEY_BYTES {
+                        slot.stall = slot.stall.max(self.stall_of(node, database, key, size).await);
                     }
                 }
                 if pass.reads_frequencies {
@@ -190,12 +183,9 @@ impl Redis {
         let kind = self.links.within::<(String,)>(node, database, [ask]).await;
         let is_in_blocks =
             kind.is_ok_and(|(it,)| ["string", "list", "stream"].contains(&it.as_str()));
-        time_for(bytes, if is_in_blocks { PACE_BY_BLOCK } else { PACE_BY_ELEMENT })
+        let pace = if is_in_blocks { PACE_BY_BLOCK } else { PACE_BY_ELEMENT };
+        Duration::try_from_secs_f64(bytes as f64 / pace).unwrap_or(Duration::MAX)
     }
-}
-
-fn time_for(bytes: u64, pace: f64) -> Duration {
-    Duration::try_from_secs_f64(bytes as f64 / pace).unwrap_or(Duration::MAX)
 }
 
 pub(super) fn memory_usage(key: &[u8]) -> Cmd {

@@ -8,7 +8,7 @@ use portolan_consensus::documents::{PutDocument as _, Stored, until_settled};
 use portolan_consensus::{Revision, Space, Txn};
 use portolan_engine::{NodeError, NodeId, Probe};
 use portolan_plugins::Adopter;
-use portolan_sandbox::migration::{PastPlan, Snapshot, Trigger};
+use portolan_sandbox::migration::{Needs, PastPlan, Snapshot, Trigger};
 use portolan_types::{Message, message, now_ms};
 
 use super::{Configurator, Failovers};
@@ -24,7 +24,7 @@ use crate::plans::{
     Assessor, Effect, Explanation, KEPT_SNAPSHOTS, MoveChecks, Plan, PlanRequest, PlanView, Plans,
     SavedSnapshot, SnapshotInputs, snapshot,
 };
-use crate::policy::{Needs, Policies, PolicyFailure};
+use crate::policy::{Policies, PolicyFailure};
 use crate::store::ClusterStore;
 
 /// How long the moves of a plan are measured, for an operator and for a schedule. What is left after that is estimated.
