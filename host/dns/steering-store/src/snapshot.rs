@@ -398,21 +398,18 @@ impl SteeringSnapshot {
         services.filter(|it| it.check_at(code).is_some() && it.runs_at(code))
     }
 
+    fn services_named(&self, domain: &DomainName) -> impl Iterator<Item = &Service> {
+        self.index.named(domain).filter_map(|it| Some(&self.services.get(it)?.document))
+    }
+
     /// Whether a service with this domain name runs at a site.
     pub fn is_served_at(&self, domain: &DomainName, code: &SiteCode) -> bool {
-        let mut services = self.index.named(domain).filter_map(|it| self.services.get(it));
-        services.any(|it| it.document.runs_at(code))
+        self.services_named(domain).any(|it| it.runs_at(code))
     }
 
     /// Why a service cannot run at one of its sites that has a host name, if it cannot.
     pub fn host_conflict(&self, service: &Service) -> Option<Message> {
-        let named = |domain: &DomainName| {
-            self.index
-                .named(domain)
-                .filter_map(|it| Some(&self.services.get(it)?.document))
-                .collect()
-        };
-        host_conflict(service, |it| self.sites_of(it), named)
+        host_conflict(service, |it| self.sites_of(it), |it| self.services_named(it).collect())
     }
 
     /// The sites that belong to a member of the group.

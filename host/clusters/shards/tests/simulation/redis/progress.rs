@@ -6,12 +6,10 @@ use std::time::Duration;
 use portolan_engine::SlotRange;
 use portolan_engine::simulated::{Release, Setup};
 use portolan_shards::MigrationRequest;
-use rand::SeedableRng;
-use rand::rngs::StdRng;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::layout::Layout;
-use super::stage::{RedisStage, WARM_UP};
+use super::restores::pairs;
+use super::stage::WARM_UP;
 use crate::simulate;
 use crate::stage::{CLUSTER, NAMESPACE};
 
@@ -19,16 +17,15 @@ use crate::stage::{CLUSTER, NAMESPACE};
 fn both_ends_name_the_lowest_slot_that_has_not_moved() {
     simulate(async {
         let setup = Setup { is_clustered: true, ..Setup::new(Release::Redis7) };
-        let layout = Layout { shards: 3, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-        let stage = RedisStage::new(0, layout, None);
-        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        let stage = pairs(3, setup).await;
         sleep(WARM_UP).await;
         let (shards, slots) = (stage.shards(), SlotRange::new(0, 2_999).unwrap());
         let request = MigrationRequest { target: 1, ..Default::default() };
         shards.migrator.migrate_slots(NAMESPACE, CLUSTER, &[slots], request).await.unwrap();
 
-        let mut named = BTreeSet::new();
-        for _ in 0..10_000 {
+        let (mut named, deadline) = (BTreeSet::new(), Instant::now() + Duration::from_secs(60));
+        loop {
+            assert!(Instant::now() < deadline, "the move does not end: {named:?}");
             let view = shards.inventory.cluster(NAMESPACE, CLUSTER, false).await.unwrap();
             let [source, target, other] = &view.shards[..] else { panic!("{view:?}") };
             let lowest = source.slots()[0].first();

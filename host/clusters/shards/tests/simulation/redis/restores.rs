@@ -17,14 +17,19 @@ use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 use crate::stage::{CLUSTER, NAMESPACE, awaiting_adoption};
 
+/// New shards of two servers each, without any lag.
+pub(super) async fn pairs(shards: usize, setup: Setup) -> RedisStage {
+    let layout = Layout { shards, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
+    let stage = RedisStage::new(0, layout, None);
+    stage.create(&mut StdRng::seed_from_u64(0)).await;
+    stage
+}
+
 /// A replica set of two servers that sync their logs each second, as Redis does by default.
 pub(super) async fn pair(persistence: Persistence, file: ConfigFile) -> RedisStage {
     let settings = vec![("appendfsync", "everysec".to_owned())];
     let setup = Setup { persistence, file, settings, ..Setup::new(Release::Redis7) };
-    let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-    let stage = RedisStage::new(0, layout, None);
-    stage.create(&mut StdRng::seed_from_u64(0)).await;
-    stage
+    pairs(1, setup).await
 }
 
 /// Writes keys as soon as the server takes them.
@@ -115,9 +120,7 @@ fn no_slot_leaves_a_master_whose_lost_keys_a_replica_keeps() {
     simulate(async {
         let (persistence, file) = (Persistence::AppendOnly, ConfigFile::Rewritable);
         let setup = Setup { is_clustered: true, persistence, file, ..Setup::new(Release::Redis7) };
-        let layout = Layout { shards: 3, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-        let stage = RedisStage::new(0, layout, None);
-        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        let stage = pairs(3, setup).await;
         sleep(WARM_UP).await;
         let slot = SlotRange::single(hash_slot("b")).unwrap();
         let (world, owner) = (&stage.world, || stage.journal.cluster().owner(slot));
@@ -204,9 +207,7 @@ fn every_write_to_a_restarted_master_is_counted_when_it_is_replaced() {
             persistence: Persistence::Nothing,
             ..Setup::new(Release::Redis7)
         };
-        let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-        let stage = RedisStage::new(0, layout, None);
-        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        let stage = pairs(1, setup).await;
         let (world, [master, replica]) = (&stage.world, [0, 1].map(|it| stage.servers()[it]));
         sleep(WARM_UP).await;
         write(&stage, master, "old", 0..50).await;
@@ -236,9 +237,7 @@ fn every_write_to_a_restarted_master_is_counted_when_it_is_replaced() {
 fn a_new_leader_tells_a_restarted_former_master_from_one_that_went_on() {
     simulate(async {
         let setup = Setup { is_clustered: true, ..Setup::new(Release::Redis7) };
-        let layout = Layout { shards: 3, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
-        let stage = RedisStage::new(0, layout, None);
-        stage.create(&mut StdRng::seed_from_u64(0)).await;
+        let stage = pairs(3, setup).await;
         sleep(WARM_UP).await;
         let (world, master) = (&stage.world, stage.master(0).unwrap());
         world.set_cut(master, Some(Cut::FromAll));
