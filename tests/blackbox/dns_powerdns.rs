@@ -327,3 +327,31 @@ async fn refused(client: &Client, name: &str, binding: Value, part: &str) {
     assert!((400..500).contains(&reply.status), "{} {}", reply.status, reply.body);
     assert!(reply.body.contains(part), "no {part:?} in {}", reply.body);
 }
+
+#[tokio::test]
+async fn a_follower_calls_no_plan_final_while_the_leader_writes_what_was_desired_before() {
+    let server = PowerDns::start(ZONE).await;
+    let proxy = HoldingProxy::start(&server.api_address(), "PATCH", Hold::Request).await;
+    let cluster = cluster_with_plugins(&built_plugins()).await;
+    let client = cluster.client(cluster.follower().await);
+    bind(&client, "home", &binding(&server, proxy.address())).await;
+    want_accepted(&client, ZONE, json!([a("www", 60, &["192.0.2.1"])])).await;
+    proxy.holding().await;
+
+    let is_provisional = async || {
+        let reply = client.get("/api/v1/dns/plan").await;
+        assert_eq!(reply.json()["zones"][0]["zone"], ZONE, "{}", reply.body);
+        reply.json()["zones"][0]["provisional"] == true
+    };
+    assert!(!is_provisional().await);
+    let synced = client.post("/api/v1/dns/apply", &json!({})).await;
+    assert_eq!(synced.json()["zones"][0]["provisional"], true, "{}", synced.body);
+    assert!(is_provisional().await);
+
+    proxy.release();
+    eventually("the plan is final", async || match is_provisional().await {
+        true => Err("it is provisional".to_owned()),
+        false => Ok(()),
+    })
+    .await;
+}

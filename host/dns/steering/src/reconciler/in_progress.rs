@@ -5,16 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::Member;
 use portolan_dns::ZoneName;
-use portolan_steering_store::ZoneCopy;
+use portolan_steering_store::{SteeringError, ZoneCopy};
+use portolan_types::ToMessage as _;
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::peers;
 
 const TOPIC: &str = "steering/rounds";
+/// How long the leader may take to answer. A leader that is busy with a large zone must not fail a preview.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// The latest round of each zone at each provider.
 #[derive(Default)]
@@ -54,14 +58,24 @@ impl RoundsInProgress {
         self.0.lock().remove(copy);
     }
 
-    /// Where the leader still runs an earlier round. A leader of 0.4.0 does not say.
-    pub(super) async fn earlier(&self, member: &Member, question: &Question) -> BTreeSet<ZoneCopy> {
+    /// Where the leader still runs an earlier round. Fails if the leader does not answer, because it may still be writing.
+    pub(super) async fn earlier(
+        &self,
+        member: &Member,
+        question: &Question,
+    ) -> Result<BTreeSet<ZoneCopy>, SteeringError> {
         let Some(leader) = member.other_leader() else {
-            return self.earlier_here(question);
+            return Ok(self.earlier_here(question));
         };
         // Serializing a name cannot fail.
         let question = serde_json::to_vec(question).unwrap_or_default();
-        peers::ask(member, leader, TOPIC, question).await.ok().flatten().unwrap_or_default()
+        match member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
+            // A leader whose steering has stopped answers `null`.
+            Ok(answer) => Ok(serde_json::from_slice(&answer).unwrap_or_default()),
+            // A leader of 0.4.0 cannot say.
+            Err(error) if error.is_unknown_topic => Ok(BTreeSet::new()),
+            Err(error) => Err(SteeringError::Unavailable(error.to_message())),
+        }
     }
 
     fn earlier_here(&self, Question { zone, is_sync }: &Question) -> BTreeSet<ZoneCopy> {

@@ -113,7 +113,7 @@ impl Reconciler {
         };
         // Ask before any zone is read: a round that has ended by now cannot outdate the plan.
         let question = Question { zone: zone.clone(), is_sync };
-        let earlier = self.in_progress.earlier(&self.store.member, &question).await;
+        let earlier = self.in_progress.earlier(&self.store.member, &question).await?;
         match (&zone, &copies[..]) {
             // If the planned changes of only one zone at one provider are requested, an error there fails the whole
             // request.
