@@ -1,4 +1,4 @@
-//! The time limit of a check of all sites.
+//! How a check of all sites stays within its time limit.
 
 use std::time::Duration;
 
@@ -11,9 +11,19 @@ const LIMIT: Duration = HANDLER_TIME.saturating_sub(Duration::from_secs(5));
 /// forecasts and this much time.
 const SAMPLE: (usize, Duration) = (100, Duration::from_secs(15));
 
+/// A forecast mostly waits for servers, so one more runs side by side for every so many sites. A few large sites stay one
+/// after another: they would take from one another's time for visiting their names.
+const SITES_IN_A_ROW: usize = 100;
+const MOST_AT_ONCE: usize = 32;
+
+/// How many of the forecasts of `all` sites run side by side.
+pub(crate) fn at_once(all: usize) -> usize {
+    all.div_ceil(SITES_IN_A_ROW).clamp(1, MOST_AT_ONCE)
+}
+
 /// Fails if the forecasts of `all` sites would exceed the limit, given that `done` of them took `elapsed`.
 pub(crate) fn check_pace(done: usize, all: usize, elapsed: Duration) -> Result<(), SitesError> {
-    if done < SAMPLE.0 || elapsed < SAMPLE.1 {
+    if done == all || done < SAMPLE.0 || elapsed < SAMPLE.1 {
         return Ok(());
     }
     let expected = elapsed.mul_f64(all as f64 / done as f64);
@@ -36,7 +46,7 @@ mod tests {
     fn only_a_check_that_cannot_end_in_time_is_refused() {
         let pace = |done, all, seconds| check_pace(done, all, Duration::from_secs(seconds));
         assert!(pace(1, 4, 30).is_ok() && pace(100, 10_000, 5).is_ok());
-        assert!(pace(2_500, 10_000, 20).is_ok());
+        assert!(pace(2_500, 10_000, 20).is_ok() && pace(500, 500, 86).is_ok());
         let refusal = pace(500, 10_000, 20).unwrap_err().to_string();
         assert!(refusal.contains("about 400 s"), "{refusal}");
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
+use futures_util::{StreamExt as _, stream};
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Member;
 use portolan_plugins::Adopter;
@@ -17,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::caller::HookCaller;
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
-use crate::check_time::check_pace;
+use crate::check_time::{at_once, check_pace};
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
 use crate::listeners::Listeners;
@@ -206,7 +207,7 @@ impl Sites {
         find(&self.list().await?, site).cloned()
     }
 
-    /// Predicts what would happen if `site` were lost. Without `site`, does so for each site in turn. With
+    /// Predicts what would happen if `site` were lost. Without `site`, does so for each site. With
     /// `asks_providers`, the DNS providers are tested again.
     pub async fn check(
         &self,
@@ -217,11 +218,13 @@ impl Sites {
             Some(site) => vec![self.show(site).await?],
             None => self.list().await?,
         };
-        let (mut forecasts, began) = (Vec::new(), Instant::now());
-        for site in &sites {
-            check_pace(forecasts.len(), sites.len(), began.elapsed())?;
-            forecasts
-                .push(self.forecaster.one(&loss_of(&site.name), effort_of(asks_providers)).await?);
+        let (all, effort, began) = (sites.len(), effort_of(asks_providers), Instant::now());
+        let each = stream::iter(sites)
+            .map(|site| async move { self.forecaster.one(&loss_of(&site.name), effort).await });
+        let (mut each, mut forecasts) = (each.buffered(at_once(all)), Vec::new());
+        while let Some(forecast) = each.next().await {
+            forecasts.push(forecast?);
+            check_pace(forecasts.len(), all, began.elapsed())?;
         }
         Ok(forecasts)
     }

@@ -1,6 +1,7 @@
 //! Tests with the real store and the leader's real work, but with fakes of DNS steering and the clusters.
 //! `tests/blackbox/sites.rs` uses the real ones.
 
+mod checks;
 mod fixture;
 mod hooks;
 mod plans;

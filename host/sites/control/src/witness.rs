@@ -97,6 +97,7 @@ pub(crate) struct Hearing {
 /// The cached result of a test against a third party's server. Such tests help to predict what the loss or move of a
 /// site would do.
 struct Remembered {
+    began: Instant,
     at: Instant,
     effort: Effort,
     finding: Finding,
@@ -224,10 +225,17 @@ impl Witness {
         if trials.is_empty() {
             return Vec::new();
         }
+        let asked_at = Instant::now();
         let mut remembered = self.remembered.0.lock().await;
+        let began = Instant::now();
         remembered.retain(|_, it| it.at.elapsed() < 2 * REUSED_IF_PROVEN);
         let due = trials.iter().filter_map(|trial| {
-            let effort = effort_for(trial, effort, remembered.get(*trial))?;
+            let last = remembered.get(*trial);
+            // A test that has begun since this request arrived is as fresh as a new one.
+            if last.is_some_and(|it| it.began >= asked_at && it.effort >= effort) {
+                return None;
+            }
+            let effort = effort_for(trial, effort, last)?;
             Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
         });
         for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
@@ -236,8 +244,10 @@ impl Witness {
             if finding.age_ms.is_some()
                 || remembered.get(trial).is_none_or(|it| it.finding.age_ms.is_none())
             {
-                remembered
-                    .insert(trial.clone(), Remembered { at: Instant::now(), effort, finding });
+                remembered.insert(
+                    trial.clone(),
+                    Remembered { began, at: Instant::now(), effort, finding },
+                );
             }
         }
         let last = trials.iter().filter_map(|it| remembered.get(*it));

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
 use portolan_types::Message;
+use tokio::sync::Barrier;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -15,6 +16,10 @@ use super::*;
 pub(super) struct Twin {
     moves: Mutex<Vec<String>>,
     pub(super) down: Mutex<Vec<&'static str>>,
+    /// The number of sites beside the three.
+    pub(super) more_sites: Mutex<usize>,
+    /// If set, each forecast that a user has asked for waits here.
+    pub(super) meeting: Mutex<Option<Arc<Barrier>>>,
     pub(super) risks: Mutex<Vec<Risk>>,
     pub(super) ttl: Mutex<Duration>,
     /// If set, the fake cluster fails with this error when asked to move its master to another site.
@@ -35,12 +40,13 @@ impl Traffic for Twin {
     }
 
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
-        let site = |name: &'static str| TrafficSite {
+        let site = |name: &str| TrafficSite {
             name: name.into(),
             is_healthy: !self.down.lock().contains(&name),
             ..Default::default()
         };
-        Ok(["east", "north", "west"].map(site).into())
+        let more = (0..*self.more_sites.lock()).map(|it| site(&format!("x{it:04}")));
+        Ok(["east", "north", "west"].map(site).into_iter().chain(more).collect())
     }
 
     async fn forecast(
@@ -48,8 +54,12 @@ impl Traffic for Twin {
         scenario: &Scenario,
         _: &QuorumForecast,
         _: &DataForecast,
-        _: Effort,
+        effort: Effort,
     ) -> Result<TrafficForecast, SitesError> {
+        let meeting = self.meeting.lock().clone().filter(|_| effort > Effort::Routine);
+        if let Some(meeting) = meeting {
+            meeting.wait().await;
+        }
         let risks = if scenario.site == "east" { self.risks.lock().clone() } else { vec![] };
         Ok(TrafficForecast {
             lines: vec![LineMove { line: "CT".into(), ..Default::default() }],
