@@ -1,14 +1,18 @@
-//! The instructions and allocations of a write and a read, which callgrind counts in all three members. Unlike rates,
-//! they do not depend on the machine or on its other work. The kernel's instructions are not included.
+//! The instructions and allocations of a write, a read and a health check, which callgrind counts in all members. Unlike
+//! rates, they do not depend on the machine or on its other work. The kernel's instructions are not included.
 
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
+use portolan_stub::{Answer, Stub};
 use portolan_tests::{Cluster, Load, Process, Setup, binary};
+use serde_json::json;
 use tempfile::TempDir;
+use tokio::time::sleep;
 
 use crate::progress;
 use crate::system::{Operation, System};
@@ -17,6 +21,9 @@ use crate::verdict::{Verdict, figure};
 /// Clients, and how many requests they send together.
 const WORKLOADS: [(usize, u64); 2] = [(1, 1_000), (64, KEYS)];
 const KEYS: u64 = 10_000;
+/// How many sites are checked once a second, and for how long the checks are counted.
+const SITES: u32 = 100;
+const CHECKED_FOR: Duration = Duration::from_secs(40);
 /// Members run some fifty times slower under callgrind. So their timers are slowed down too, or they would call
 /// elections, and count far more background work for each request than a real member does.
 const CONFIG: &str =
@@ -51,6 +58,14 @@ impl Counts {
             }
         }
     }
+
+    /// The counts for one of so many `requests`.
+    fn each(&self, request: &str, requests: u64) -> [Verdict; 2] {
+        assert!(self.allocations > 0, "the program has no symbols");
+        [("instructions", self.instructions), ("allocations", self.allocations)].map(
+            |(what, count)| figure(format!("{request}: {what}"), count as f64 / requests as f64),
+        )
+    }
 }
 
 /// The profiles stay in `counts` below `directory`, for `callgrind_annotate`.
@@ -58,7 +73,8 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Verdict> {
     progress("counting instructions");
     let (home, kept) = (TempDir::new_in(directory).expect("a directory"), directory.join("counts"));
     fs::create_dir_all(&kept).expect("create the directory of the profiles");
-    let (system, mut verdicts) = (start(home.path()).await, Vec::new());
+    let group = Cluster::start_with(under_callgrind(home.path())).await;
+    let (system, mut verdicts) = (System::Portolan(group), Vec::new());
     system.load(0..KEYS).await;
     control(&system, "--instr=on");
     for operation in [Operation::Write, Operation::Read] {
@@ -75,19 +91,42 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Verdict> {
                 let file = kept.join(format!("{operation}-{clients}-{role}"));
                 fs::write(file, profile).expect("keep the profile");
             }
-            assert!(counts.allocations > 0, "the program has no symbols");
-            let each = |what: &str, count: u64| {
-                figure(format!("{operation} × {clients}: {what}"), count as f64 / requests as f64)
-            };
-            verdicts.push(each("instructions", counts.instructions));
-            verdicts.push(each("allocations", counts.allocations));
+            verdicts.extend(counts.each(&format!("{operation} × {clients}"), requests));
         }
     }
+    drop(system);
+    verdicts.extend(of_checks(home.path(), &kept).await);
     verdicts
 }
 
-/// Starts three members under callgrind, which counts nothing yet.
-async fn start(home: &Path) -> System {
+/// Counts in a group of one that checks many sites over HTTP, with all its background work.
+async fn of_checks(home: &Path, kept: &Path) -> [Verdict; 2] {
+    let (server, setup) = (Stub::at("127.0.0.1:0", Answer::ok("")).await, under_callgrind(home));
+    let group = Cluster::start_with(Setup { members: Some(1), ..setup }).await;
+    for site in 0..SITES {
+        let check =
+            json!({"type": "http", "port": server.address.port(), "path": format!("/{site}")});
+        let body =
+            json!({"lines": ["default"], "addresses": {"ipv4": ["127.0.0.1"]}, "check": check});
+        let reply = group.client(0).put(&format!("/api/v1/dns/sites/s{site}"), &body).await;
+        assert_eq!(reply.status / 100, 2, "{}", reply.body);
+    }
+    let system = System::Portolan(group);
+    control(&system, "--instr=on");
+    sleep(CHECKED_FOR / 4).await;
+    control(&system, "--zero");
+    let before = server.asked().len();
+    sleep(CHECKED_FOR).await;
+    control(&system, "--dump");
+    let checks = server.asked().len() - before;
+    let (mut counts, profile) = (Counts::default(), take_profile(home, system.processes()[0]));
+    counts.add(&profile);
+    fs::write(kept.join("check"), profile).expect("keep the profile");
+    counts.each("an HTTP check", checks as u64)
+}
+
+/// Runs the members under callgrind, which counts nothing yet.
+fn under_callgrind(home: &Path) -> Setup {
     let program = home.join("under-callgrind");
     let script = format!(
         "#!/bin/sh\nexec valgrind --tool=callgrind --instr-atstart=no --compress-strings=no --fair-sched=yes \
@@ -98,9 +137,7 @@ async fn start(home: &Path) -> System {
     fs::write(&program, script).expect("write the script");
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("make it executable");
     let (config, program, below) = (CONFIG.to_owned(), Some(program), Some(home.to_owned()));
-    System::Portolan(
-        Cluster::start_with(Setup { config, program, below, ..Setup::default() }).await,
-    )
+    Setup { config, program, below, ..Setup::default() }
 }
 
 /// Sends one request for each key over HTTP/1.1, with a connection for each client.

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use portolan_tests::PATIENCE;
+use portolan_types::HANDLER_TIME;
 use tokio::time::sleep;
 
 use self::farm::{Farm, Scheme};
@@ -28,6 +29,9 @@ const APPLY_GOAL_S: f64 = 10.0;
 const TENFOLD_GOAL: f64 = 12.0;
 /// How much longer the failover of a quarter of the names may take than that of one name.
 const QUARTER_GOAL_S: f64 = 1.0;
+/// The intervals of the checks: the default, and one at which they cost next to nothing.
+const OFTEN_MS: u32 = 1_000;
+const RARELY_MS: u32 = 30_000;
 /// The number of names with HTTPS checks. With thousands, the handshakes would saturate HAProxy and nginx.
 const HTTPS_NAMES: u32 = 100;
 /// The routes that list or summarise all sites or services.
@@ -65,7 +69,7 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
         verdicts.push(at_most(what, TENFOLD_GOAL, large_ms / small_ms).beside(times));
     }
 
-    let (installation, _) = Installation::start(&farm, HTTPS_NAMES, Scheme::Https).await;
+    let (installation, _) = Installation::start(&farm, HTTPS_NAMES, Scheme::Https, OFTEN_MS).await;
     let ours_us = farm.time_per_check_us(installation.daemon.running()).await;
     drop(installation);
     verdicts.push(beside_haproxy(&farm, HTTPS_NAMES, Scheme::Https, ours_us).await);
@@ -77,7 +81,8 @@ async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeM
     progress(&format!("{names} names with two servers each"));
     let mut applies_s = Vec::new();
     let installation = loop {
-        let (installation, apply_s) = Installation::start(farm, names, Scheme::Http).await;
+        let (installation, apply_s) =
+            Installation::start(farm, names, Scheme::Http, OFTEN_MS).await;
         applies_s.push(apply_s);
         if applies_s.len() == ROUNDS {
             break installation;
@@ -111,6 +116,11 @@ async fn at_size(farm: &Farm, names: u32, verdicts: &mut Vec<Verdict>) -> BTreeM
     drop(installation);
     verdicts.push(beside_haproxy(farm, names, Scheme::Http, ours_us).await);
     times_ms.extend(other_kinds::apply_ms(farm, names).await);
+
+    // At the large size, checks once a second take most of the machine. Rare ones show how the routes themselves grow.
+    let (installation, _) = Installation::start(farm, names, Scheme::Http, RARELY_MS).await;
+    let quiet = lists_ms(&installation).await.into_iter();
+    times_ms.extend(quiet.map(|(list, ms)| (format!("{list} beside rare checks"), ms)));
     times_ms
 }
 
@@ -124,7 +134,13 @@ async fn beside_haproxy(farm: &Farm, names: u32, scheme: Scheme, ours_us: f64) -
 async fn pages_and_lists_ms(installation: &Installation) -> BTreeMap<String, f64> {
     let client = installation.daemon.client().waiting(PATIENCE);
     let pages = crawl::slowest_by_path(&client, &[]).await.into_iter();
-    let mut times_ms = BTreeMap::from_iter(pages.map(|(path, it)| (format!("`{path}`"), it.ms)));
+    let pages = pages.map(|(path, it)| (format!("`{path}`"), it.ms));
+    pages.chain(lists_ms(installation).await).collect()
+}
+
+async fn lists_ms(installation: &Installation) -> BTreeMap<String, f64> {
+    let (client, mut times_ms) =
+        (installation.daemon.client().waiting(HANDLER_TIME), BTreeMap::new());
     for (path, count) in LISTS.map(|it| (it, ROUNDS)).into_iter().chain([(SITE_CHECK, 1)]) {
         let mut rounds = Vec::new();
         for _ in 0..count {

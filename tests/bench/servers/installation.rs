@@ -23,12 +23,18 @@ pub(super) struct Installation {
 
 impl Installation {
     /// Returns when all names point to their preferred servers. Also returns the seconds that `portolan apply` took.
-    pub(super) async fn start(farm: &Farm, names: u32, scheme: Scheme) -> (Self, f64) {
+    pub(super) async fn start(
+        farm: &Farm,
+        names: u32,
+        scheme: Scheme,
+        interval_ms: u32,
+    ) -> (Self, f64) {
         let home = TempDir::new_in(farm.home.path()).expect("create the member's home");
         let mut daemon = Daemon::new(home.path(), 1).at(&farm.network, HOST).with_dns();
         daemon.start_ready().await;
         let (file, mut apply) = (home.path().join("names.json"), Command::new(binary()));
-        fs::write(&file, desired_state(names, scheme).to_string()).expect("write the names");
+        fs::write(&file, desired_state(names, scheme, interval_ms).to_string())
+            .expect("write the names");
         let server = format!("http://{}", daemon.address());
         apply.arg("apply").arg(file).args(["--yes", "--server", &server]);
         let began = Instant::now();
@@ -82,9 +88,10 @@ impl Installation {
     }
 }
 
-fn desired_state(names: u32, scheme: Scheme) -> Value {
-    // The check has the default timing. Only the return is immediate, so that the next failover can begin.
-    let mut check = json!({"type": "http", "port": scheme.port(), "stable_ms": 0});
+fn desired_state(names: u32, scheme: Scheme, interval_ms: u32) -> Value {
+    // The return is immediate, so that the next failover can begin.
+    let mut check =
+        json!({"type": "http", "port": scheme.port(), "interval_ms": interval_ms, "stable_ms": 0});
     if scheme == Scheme::Https {
         (check["type"], check["danger_accept_any_certificate"]) = ("https".into(), true.into());
     }
