@@ -168,8 +168,8 @@ endif
 ## packaged. `BENCH=pause` and `BENCH=stall` (needs root) take an hour each, and run only on request.
 bench: packages guests $(if $(findstring packaged,$(or $(BENCH),packaged)),packaged)
 	@tests/setup.sh all; tests/setup.sh bench
-	RUSTC_WORKSPACE_WRAPPER= cargo build --locked --release -p portolan
-	RUSTC_WORKSPACE_WRAPPER= cargo build --release -p portolan-tests --bin bench
+	cargo build --locked --release -p portolan
+	cargo build --release -p portolan-tests --bin bench
 ifneq ($(findstring plugin,$(or $(BENCH),plugin)),)
 	@GO=$$(tests/tools/conda.sh go) || exit; export GO; \
 	mkdir -p target/examples; cd target/examples; for language in rust c go js js-fetch python; do \
@@ -212,7 +212,7 @@ package: packaged
 
 ## The program of the packages and the image, target/packaged/portolan.
 packaged: targets
-	RUSTC_WORKSPACE_WRAPPER= cargo build --locked --profile packaged -p portolan
+	cargo build --locked --profile packaged -p portolan
 
 ## What a fresh machine lacks: the compiler's targets, and the servers that tests need.
 targets:

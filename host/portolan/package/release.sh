@@ -12,7 +12,7 @@ rm -rf $built target/release-files
 for architecture in "$@"; do
   target=$architecture-unknown-linux-gnu
   [ -d "$(rustc --print target-libdir --target "$target")" ] || rustup target add "$target"
-  PATH=$(dirname "$python"):$PATH RUSTC_WORKSPACE_WRAPPER='' \
+  PATH=$(dirname "$python"):$PATH \
     cargo zigbuild --locked --profile packaged --package portolan --target "$target.2.17"
   PORTOLAN=target/$target/packaged/portolan $here/build.sh "$built/$architecture" all lexicon
 done
