@@ -1,8 +1,11 @@
 //! Nodes of Redis and Valkey restart with append-only files, which do not say how much they have.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, files, truncate};
+use portolan_tests::{
+    Flavour, ManagedCluster, NodeProxy, RedisOptions, RedisServer, Resp, Treatment, files, truncate,
+};
 use serde_json::json;
 
 use crate::scene::{Scene, as_sentinels, assert_counts, throughout};
@@ -53,6 +56,46 @@ async fn new_keys_do_not_hide_what_redis_has_lost() {
 #[tokio::test]
 async fn new_keys_do_not_hide_what_valkey_has_lost() {
     new_keys_hide_nothing(Flavour::Valkey9).await;
+}
+
+/// Seed 421936 of the clusters' fault run has met this on a busy machine. The master's new keys outnumber the lost one.
+#[tokio::test]
+async fn a_comparison_that_is_interrupted_goes_on_and_finds_the_loss() {
+    let nodes = RedisServer::start_many(2, &RedisOptions::standalone(Flavour::Redis7)).await;
+    let proxy = NodeProxy::start(nodes[1].addr()).await;
+    let mut request = ManagedCluster::request(&nodes, 2);
+    request["nodes"][1] = json!(proxy.addr());
+    let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
+    scene.create_from(&request).await;
+    scene.write(5 * KEYS).await;
+    scene.is_copy(1, 0).await;
+    scene.all_up().await;
+    scene.probed().await;
+
+    scene.daemon().pause();
+    for n in 0..10 {
+        put(&scene.nodes[0], &format!("last:{n}"), "value").await;
+    }
+    scene.is_copy(1, 0).await;
+    lose_tail(&mut scene.nodes[0], 5).await;
+    for n in 0..20 {
+        put(&scene.nodes[0], &format!("new:{n}"), "value").await;
+    }
+    // Each page is lost at its first attempt, so the lost key can only be found by going on.
+    let mut tried = BTreeSet::new();
+    proxy.treat(move |words| match words[0] == "SCAN" && tried.insert(words.to_vec()) {
+        true => Treatment::LoseAnswer,
+        false => Treatment::Pass,
+    });
+    scene.daemon().resume();
+    let verdict = async || {
+        let story = scene.story().await;
+        let is_decided = ["takes over", "was restarted"].iter().any(|it| story.contains(it));
+        if is_decided { Ok(story) } else { Err(story) }
+    };
+    let story = scene.until("the restart is judged", verdict).await;
+    assert!(story.contains("takes over"), "{story}");
+    assert_eq!(scene.nodes[1].call(&["GET", "last:9"]).await.text(), "value");
 }
 
 /// The file is longer than at the last probe, and has as many keys as the replica.

@@ -140,11 +140,12 @@ pub trait Engine: Send + Sync {
     }
 
     /// Looks up a replica's keys at its master, and counts how many are equal, different or absent there. Stops at the
-    /// deadline. Only for Redis and Valkey.
+    /// deadline, and goes on from where an `earlier` comparison of the same two processes has stopped. Only for Redis and Valkey.
     async fn compare_keys(
         &self,
         _master: &NodeAccess,
         _replica: &NodeAccess,
+        _earlier: Option<KeyComparison>,
         _deadline: tokio::time::Instant,
     ) -> KeyComparison {
         KeyComparison::default()

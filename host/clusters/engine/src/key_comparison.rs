@@ -17,6 +17,8 @@ const LAST_BYTE: &str = "255";
 /// total.
 const PAGE: usize = 1_000;
 const COMPARED: u64 = 50_000;
+/// How often one page is tried. The replicas stay held until the comparison ends.
+const ATTEMPTS: u8 = 5;
 /// The allowance for clock skew: a key with less time to live than this may already have expired on another server.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
@@ -34,43 +36,72 @@ pub struct KeyComparison {
     pub found: KeyCounts,
     /// Whether all keys were compared.
     pub is_complete: bool,
+    /// Where the comparison can go on, if its time ran out or a server did not answer.
+    rest: Option<Position>,
 }
 
-/// Looks up a replica's keys at its master, and counts how many are equal, different or absent there. Stops early at
-/// `deadline`, or if a server refuses a command.
+impl KeyComparison {
+    /// Whether the comparison was interrupted, so that another call would find out more.
+    pub fn can_go_on(&self) -> bool {
+        self.rest.is_some()
+    }
+}
+
+/// The next page of a replica's keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    database: u32,
+    cursor: u64,
+    /// How many calls have ended at this page.
+    attempts: u8,
+}
+
+/// Implements [`Engine::compare_keys`](crate::Engine::compare_keys).
 pub(crate) async fn compare_keys(
     links: &NodeConnections,
-    master: &NodeAccess,
-    replica: &NodeAccess,
+    (master, replica): (&NodeAccess, &NodeAccess),
+    earlier: Option<KeyComparison>,
     deadline: Instant,
 ) -> KeyComparison {
-    let mut found = KeyCounts::default();
+    let (mut found, mut at) = match earlier {
+        None => (KeyCounts::default(), Position::default()),
+        Some(KeyComparison { found, rest: Some(at), .. }) => (found, at),
+        Some(ended) => return ended,
+    };
     let compared = timeout_at(deadline, async {
         for database in used_databases(links, replica).await? {
-            let mut cursor = Some("0".to_owned());
-            while let Some(from) = cursor {
+            if database > at.database {
+                at = Position { database, ..Position::default() };
+            }
+            while at.database == database {
                 if found.equal + found.different + found.absent >= COMPARED {
                     return Ok(false);
                 }
-                let (next, keys) = scan(links, replica, database, &from, PAGE).await?;
-                found.add_page(links, (master, replica), database, &keys).await?;
-                cursor = (next != "0").then_some(next);
+                let (cursor, keys) = scan(links, replica, database, at.cursor, PAGE).await?;
+                found = found.with_page(links, (master, replica), database, &keys).await?;
+                at = Position { database: database + u32::from(cursor == 0), cursor, attempts: 0 };
             }
         }
         Ok::<_, NodeError>(true)
     });
-    let is_complete = matches!(compared.await, Ok(Ok(true)));
-    KeyComparison { found, is_complete }
+    let (is_complete, is_interrupted) = match compared.await {
+        Ok(Ok(is_complete)) => (is_complete, false),
+        Ok(Err(error)) => (false, error.is_absence() || error.is_stuck()),
+        Err(_) => (false, true),
+    };
+    at.attempts += 1;
+    let rest = Some(at).filter(|it| is_interrupted && it.attempts < ATTEMPTS);
+    KeyComparison { found, is_complete, rest }
 }
 
 impl KeyCounts {
-    async fn add_page(
-        &mut self,
+    async fn with_page(
+        mut self,
         links: &NodeConnections,
         (master, replica): (&NodeAccess, &NodeAccess),
         database: u32,
         keys: &[Vec<u8>],
-    ) -> Result<(), NodeError> {
+    ) -> Result<Self, NodeError> {
         let (ours, theirs) = tokio::try_join!(
             outlines(links, master, database, keys),
             outlines(links, replica, database, keys)
@@ -87,7 +118,7 @@ impl KeyCounts {
         let lifetimes: Vec<i64> = links.within(replica, database, absent).await?;
         self.absent +=
             lifetimes.iter().filter(|&&ms| ms == -1 || ms > CLOCK_SKEW_MS).count() as u64;
-        Ok(())
+        Ok(self)
     }
 }
 
@@ -101,10 +132,10 @@ async fn scan(
     links: &NodeConnections,
     node: &NodeAccess,
     database: u32,
-    cursor: &str,
+    cursor: u64,
     count: usize,
-) -> Result<(String, Vec<Vec<u8>>), NodeError> {
-    let scan = command(&["SCAN", cursor, "COUNT", &count.to_string()]);
+) -> Result<(u64, Vec<Vec<u8>>), NodeError> {
+    let scan = command(&["SCAN", &cursor.to_string(), "COUNT", &count.to_string()]);
     links.within(node, database, [scan]).await.map(|(page,)| page)
 }
 

@@ -217,11 +217,12 @@ impl Engine for Redis {
         &self,
         master: &NodeAccess,
         replica: &NodeAccess,
+        earlier: Option<KeyComparison>,
         deadline: tokio::time::Instant,
     ) -> KeyComparison {
         // Ignore the result: a replica that refuses `READONLY` also refuses the reads, which ends the comparison.
         let _ = tokio::time::timeout_at(deadline, self.execute(replica, &["READONLY"])).await;
-        key_comparison::compare_keys(&self.links, master, replica, deadline).await
+        key_comparison::compare_keys(&self.links, (master, replica), earlier, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {

@@ -219,9 +219,10 @@ impl Engine for Standalone {
         &self,
         master: &NodeAccess,
         replica: &NodeAccess,
+        earlier: Option<KeyComparison>,
         deadline: tokio::time::Instant,
     ) -> KeyComparison {
-        key_comparison::compare_keys(self.links(), master, replica, deadline).await
+        key_comparison::compare_keys(self.links(), (master, replica), earlier, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {

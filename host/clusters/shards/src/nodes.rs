@@ -100,7 +100,7 @@ pub(crate) struct Nodes {
     pub(crate) rehearsals: Rehearsals,
     pub(crate) early_fences: EarlyFences,
     pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
-    known_processes: KnownProcesses,
+    pub(crate) known_processes: KnownProcesses,
     due_checks: DueChecks,
     /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
     /// conflict on the cluster's document.

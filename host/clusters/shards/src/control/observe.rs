@@ -27,8 +27,7 @@ use crate::options::ShardsOptions;
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The time limit for comparing the keys of a restarted master with its replicas'. The master's clients may be waiting
-/// meanwhile.
+/// How long one round compares the keys of a restarted master with its replicas'. The other shards wait meanwhile.
 const KEY_COMPARISON: Duration = Duration::from_secs(2);
 /// The timeout for asking a replica for its replication sequence number, just before it is promoted to master.
 const LAST_LOOK: Duration = Duration::from_millis(200);
@@ -97,7 +96,7 @@ pub(super) struct Evidence {
     /// accepted writes since its restart. Its sequence number then no longer shows whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
     /// Whether the leader must still check a restarted master for lost data, by comparing its keys with a replica's
-    /// or by reading its mark. The node that has not answered is expected to do so soon.
+    /// or by reading its mark. A node has not answered, or the comparison needs more time.
     pub(super) is_comparison_due: bool,
     /// The voters' verdicts on a master that the leader finds down.
     pub(super) votes: Option<DownVotes>,
@@ -235,25 +234,35 @@ impl Observer<'_> {
         if evidence.is_comparison_due {
             return None;
         }
-        let deadline = Instant::now() + KEY_COMPARISON;
+        let (deadline, known) = (Instant::now() + KEY_COMPARISON, &self.nodes.known_processes);
+        let access = &access;
         let parted = shard.answering().filter(|(_, it)| !it.is_linked);
-        let compared = Vec::from_iter(parted.map(|(node, theirs)| async {
+        let compared = Vec::from_iter(parted.map(|(node, theirs)| async move {
             let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
             // Stop the replica's replication, so that it cannot copy its master during the comparison.
             if !theirs.is_held && theirs.role == Role::Slave && node.has_synced {
                 let _ = self.holder.hold(self.cluster, node).await;
             }
+            let earlier = known.take_comparison(&node.id, [probe, theirs]);
             let (keys, replayed) = tokio::join!(
-                engine.compare_keys(&access, &replica, deadline),
+                engine.compare_keys(access, &replica, earlier, deadline),
                 self.nodes.in_time(self.cluster, engine.since_start(&replica))
             );
-            Some((node.id.clone(), ComparedReplica { keys, replayed: replayed.ok() }))
+            Some((&node.id, theirs, ComparedReplica { keys, replayed: replayed.ok() }))
         }));
-        let compared = join_all(compared).await;
+        let compared = Vec::from_iter(join_all(compared).await.into_iter().flatten());
+        // A part of the keys proves nothing, and a master that is trusted overwrites its replicas.
+        evidence.is_comparison_due = compared.iter().any(|(_, _, it)| it.keys.can_go_on());
+        if evidence.is_comparison_due {
+            for (id, theirs, it) in compared {
+                known.keep_comparison(id, [probe, theirs], it.keys);
+            }
+            return None;
+        }
         // Read the master's write counters again. Writes made while its keys were compared with the replicas' can
         // explain keys that differ.
         evidence.since_start = Some(count().await.ok()?);
-        evidence.compared_keys = compared.into_iter().flatten().collect();
+        evidence.compared_keys = compared.into_iter().map(|(id, _, it)| (id.clone(), it)).collect();
         Some(())
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_engine::{NodeId, Probe, prune_if_full};
+use portolan_engine::{KeyComparison, NodeId, Probe, prune_if_full};
 use tokio::time::Instant;
 
 use crate::control::DataReading;
@@ -29,6 +29,8 @@ struct KnownProcess {
     first_history: Option<String>,
     /// The id of the last process at the node's address about which each finding was made.
     findings: HashMap<Finding, String>,
+    /// How far the node's keys have been compared with those of its restarted master, and the processes of the two.
+    compared_keys: Option<([Option<String>; 2], KeyComparison)>,
     /// When the node last answered.
     answered_at: Option<Instant>,
     used_at: Instant,
@@ -36,7 +38,7 @@ struct KnownProcess {
 
 /// What this member knows about the server process of each node. Clones share the same map.
 #[derive(Clone, Default)]
-pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
+pub(crate) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
 
 impl KnownProcesses {
     pub(super) fn remember(&self, id: &NodeId, probe: &Probe) {
@@ -75,6 +77,22 @@ impl KnownProcesses {
         self.with(id, |known| known.findings.get(&finding).is_some_and(is_this))
     }
 
+    /// Keeps a comparison of a replica's keys for the next round. `probes` are those of its master and its own.
+    pub(crate) fn keep_comparison(&self, id: &NodeId, probes: [&Probe; 2], keys: KeyComparison) {
+        let processes = probes.map(|it| it.process.clone());
+        self.with(id, |known| known.compared_keys = Some((processes, keys)));
+    }
+
+    /// Takes the comparison that was kept for the same two processes.
+    pub(crate) fn take_comparison(
+        &self,
+        id: &NodeId,
+        probes: [&Probe; 2],
+    ) -> Option<KeyComparison> {
+        let (processes, keys) = self.with(id, |known| known.compared_keys.take())?;
+        (processes == probes.map(|it| it.process.clone())).then_some(keys)
+    }
+
     fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
         let (mut all, used_at) = (self.0.lock(), Instant::now());
         prune_if_full(&mut all, |known| used_at - known.used_at < UNUSED);
@@ -82,6 +100,7 @@ impl KnownProcesses {
             reading: None,
             first_history: None,
             findings: HashMap::new(),
+            compared_keys: None,
             answered_at: None,
             used_at,
         });
