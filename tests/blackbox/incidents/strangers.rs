@@ -7,6 +7,7 @@ use portolan_tests::needs_kvrocks;
 use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually};
 use portolan_types::TroubleKind::NodeDown;
 use serde_json::json;
+use tokio::time::sleep;
 
 use crate::remedies::Remedy;
 use crate::scene::{Scene, portolan, throughout};
@@ -295,4 +296,28 @@ async fn a_replaced_kvrocks_master_that_returns_during_a_stall_of_its_successor_
     scene.probed().await;
     scene.nodes[1].resume();
     scene.is_copy(0, 1).await;
+}
+
+/// Seed 421934 of the clusters' fault run has met this while the leader's disk stalled.
+#[tokio::test]
+async fn an_emptied_master_that_takes_writes_unseen_keeps_them_until_it_is_adopted() {
+    needs_kvrocks!();
+    let options = RedisOptions::standalone(Flavour::Kvrocks);
+    let mut scene = filled(Scene::replica_set(&options, 2).await).await;
+    scene.nodes[0].kill();
+    scene.is_master(0, 1).await;
+    scene.group.kill9_all();
+    scene.nodes[0].wipe();
+    scene.nodes[0].restart().await;
+    scene.nodes[0].call(&["SET", "unseen", "value"]).await;
+    // A server that has started empty a moment ago needs no consent.
+    sleep(Duration::from_secs(4)).await;
+    scene.group.restart_all().await;
+
+    let consent = scene.awaits_adoption(0).await;
+    scene.probed().await;
+    assert_eq!(scene.nodes[0].call(&["GET", "unseen"]).await.text(), "value");
+    portolan(&scene.group, &consent).await;
+    scene.is_copy(0, 1).await;
+    assert_eq!(scene.missing().await, 0);
 }
