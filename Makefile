@@ -10,6 +10,8 @@ WASM      := wasm32-wasip2
 FOR_WASM  := CARGO_BUILD_BUILD_DIR=$(CURDIR)/target RUSTC_WORKSPACE_WRAPPER= cargo
 # It is the first build of the gate, which must not mend a Cargo.lock that was not committed.
 AS_PLUGIN := --target $(WASM) --profile plugin $(if $(LINTED),--locked)
+# Builds a program of the tests. Without the daemon beside it, cargo would compile most dependencies a second time.
+BUILD_TOOL := cargo build --workspace --bin portolan --bin
 GATE      := python3 -B tests/tools/gate
 # The commit that `make upgrade-test` upgrades from: 0.4.0.
 LAST_RELEASE := 649e5de5
@@ -222,12 +224,12 @@ packages: targets
 
 ## A PowerDNS on loopback with temporary data, for the tour in the README. Ctrl-C stops it.
 powerdns: packages
-	cargo build -q --workspace --bin powerdns
+	$(BUILD_TOOL) powerdns
 	target/debug/powerdns
 
 ## Eight empty Valkey servers on loopback with temporary data, to make a cluster of. Ctrl-C stops them.
 valkey:
-	cargo build -q --workspace --bin valkey
+	$(BUILD_TOOL) valkey
 	target/debug/valkey
 
 fmt:
