@@ -81,10 +81,10 @@ async fn a_comparison_that_is_interrupted_goes_on_and_finds_the_loss() {
     for n in 0..20 {
         put(&scene.nodes[0], &format!("new:{n}"), "value").await;
     }
-    // Each page is lost at its first attempt, so the lost key can only be found by going on.
+    // Each page fails at its first attempt, so the lost key can only be found by going on.
     let mut tried = BTreeSet::new();
     proxy.treat(move |words| match words[0] == "SCAN" && tried.insert(words.to_vec()) {
-        true => Treatment::LoseAnswer,
+        true => Treatment::Answer("-BUSY Redis is busy running a script"),
         false => Treatment::Pass,
     });
     scene.daemon().resume();
