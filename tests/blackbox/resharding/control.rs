@@ -10,7 +10,7 @@ use crate::scene::{Scene, portolan, throughout};
 use crate::stage::on_servers;
 
 /// At this rate, the pause after the first step outlasts any story.
-const CRAWL: u64 = 2_000;
+pub(super) const CRAWL: u64 = 2_000;
 
 /// Two shards. Policies may move two ranges of the first, which have 64 slots and [`KEYS`] together.
 async fn two_ranges(flavour: Flavour) -> Scene {
@@ -36,7 +36,7 @@ async fn is_under_way(scene: &Scene, id: &Value) -> Value {
 }
 
 /// Applies a plan of two migrations at this rate, and returns it after its first step.
-async fn started(scene: &Scene, max_bytes_per_s: u64) -> Value {
+pub(super) async fn started(scene: &Scene, max_bytes_per_s: u64) -> Value {
     let plan = scene.plan_to_drain(json!({"max_bytes_per_s": max_bytes_per_s})).await;
     let reply = scene.act_on_plan(&plan["id"], "apply", json!({})).await;
     assert_eq!(reply.json()["migrations"].as_array().unwrap().len(), 2, "{plan}");

@@ -11,7 +11,8 @@ use portolan_tests::{
 };
 use serde_json::json;
 
-use super::cluster::{ballast, two_shards};
+use super::cluster::{MIB, ballast, two_shards};
+use super::control::{CRAWL, started};
 use crate::scene::{brisk, throughout};
 use crate::stage::{RealStage, config_set, is_sending, key_in, kvrocks, put, takes_write};
 
@@ -97,5 +98,31 @@ async fn a_former_source_that_is_promoted_again_takes_writes_to_slots_that_came_
         scene.job_ends(id, "done").await;
     }
     assert_eq!(scene.counts().await, [8_192 - 7, 8_192 + 7]);
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_paused_migration_of_forbidden_slots_does_not_keep_them_forbidden() {
+    needs_kvrocks!();
+    let mut scene = two_shards(&kvrocks(), 2).await;
+    scene.fill(0..=31, 32).await;
+    scene.fill(100..=109, 1).await;
+    scene.moves(json!({"target": 1, "slot": "100-109"})).await;
+    scene.hand_over(0, 1).await;
+    scene.moves(json!({"target": 0, "slot": "104-106"})).await;
+    scene.set(json!({"excluded_slots": ["32-99", "110-16383"]})).await;
+    let plan = started(&scene, CRAWL).await["id"].clone();
+    scene.act_on_plan(&plan, "pause", json!(null)).await;
+    scene.plan_is(&plan, "paused").await;
+    scene.hand_over(0, 0).await;
+    takes_write(&scene.nodes[0], &key_in(105), "new").await;
+    for id in [4, 5] {
+        scene.job_ends(id, "done").await;
+    }
+
+    // The detour has borrowed a slot of the paused plan, which still ends with all of them at its target.
+    scene.act_on_plan(&plan, "resume", json!({"max_bytes_per_s": 100 * MIB})).await;
+    scene.plan_ends(&plan, "done").await;
+    assert_eq!(scene.counts().await, [8_192 - 42, 8_192 + 42]);
     scene.has_lost_nothing().await;
 }

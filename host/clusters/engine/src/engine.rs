@@ -18,7 +18,7 @@ use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::Profile;
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 use crate::storage::Durability;
 use crate::topology::Topology;
 
@@ -228,7 +228,7 @@ pub trait Engine: Send + Sync {
     async fn write_forbidden_slots(
         &self,
         _: &NodeAccess,
-        _slots: SlotRange,
+        _slots: &SlotSet,
     ) -> Result<Option<SlotRange>, NodeError> {
         Ok(None)
     }

@@ -39,7 +39,7 @@ use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Tra
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::profile::{Asked, Profile};
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
@@ -210,7 +210,7 @@ impl Engine for Kvrocks {
     async fn write_forbidden_slots(
         &self,
         node: &NodeAccess,
-        slots: SlotRange,
+        slots: &SlotSet,
     ) -> Result<Option<SlotRange>, NodeError> {
         self.find_write_forbidden(node, slots).await
     }

@@ -12,7 +12,7 @@ use crate::link::command;
 use crate::migration::{Arrival, Started, Transfer};
 use crate::node::{NodeAccess, NodeError};
 use crate::settings::{MIGRATE_TYPE, set};
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 
 /// Part of the error of a source that is already running a migration.
 const BUSY: &str = "already a migrating job";
@@ -114,16 +114,16 @@ impl Kvrocks {
     pub(super) async fn find_write_forbidden(
         &self,
         node: &NodeAccess,
-        slots: SlotRange,
+        slots: &SlotSet,
     ) -> Result<Option<SlotRange>, NodeError> {
         let info = self.text(node, &["CLUSTER", "INFO"]).await?;
         let last = text::parse_migration(&info).map(|last| last.slots);
-        let Some((last, back)) = last.and_then(|last| Some((last, last.common(slots)?))) else {
+        let Some(back) = last.and_then(|last| slots.common(&last.into()).iter().next()) else {
             return Ok(None);
         };
-        let key = key_in(back.first());
+        let key = key_in(back);
         match self.number(node, &["DEL", &key]).await {
-            Err(NodeError::Refused(reason)) if reason.contains(WRITE_FORBIDDEN) => Ok(Some(last)),
+            Err(NodeError::Refused(reason)) if reason.contains(WRITE_FORBIDDEN) => Ok(last),
             answer => answer.map(|_| None),
         }
     }

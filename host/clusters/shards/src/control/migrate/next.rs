@@ -182,7 +182,7 @@ impl Migrator<'_> {
             && !cluster.uses_gossip()
             && !job.was_there
             && engine.was_sent(&ends.transfer).await == Ok(true)
-            && let Some(detour) = detour(cluster, job, from, part)
+            && let Some(detour) = detour(cluster, from, [part, job.slots])
         {
             return NextStep::RetryAfter(detour, reason.clone());
         }
@@ -283,7 +283,7 @@ impl Migrator<'_> {
         let source = &ends.transfer.source.addr;
         let was_own_attempt = job.attempts > 0 && at == Some(ends.to);
         if was_own_attempt
-            && let Some(detour) = detour(cluster, job, ends.from, ends.transfer.slots)
+            && let Some(detour) = detour(cluster, ends.from, [ends.transfer.slots, job.slots])
         {
             let reason = message!(
                 "cluster-source-needs-detour",
@@ -453,7 +453,7 @@ impl Migrator<'_> {
             return done;
         };
         let engine = self.nodes.engine(cluster);
-        match engine.write_forbidden_slots(&access, job.slots).await {
+        match engine.write_forbidden_slots(&access, &job.slots.into()).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
             // The last step of a migration checks that the target master does not forbid writes to the migrated slots.
             // Skip the check if the target is unreachable, because Kvrocks forgets that prohibition when it restarts.

@@ -117,8 +117,9 @@ pub(super) fn apply(
         }
         NextStep::EndStep => outcome.events.extend(end_step(entry)),
         NextStep::WriteForbidden(slots) => {
-            let detour =
-                cluster.index_of(entry.target).and_then(|to| detour(cluster, entry, to, slots));
+            let detour = cluster
+                .index_of(entry.target)
+                .and_then(|to| detour(cluster, to, [slots, entry.slots]));
             let text = write_forbidden_text(entry, detour.as_ref());
             entry.reason = detour.is_none().then(|| text.clone());
             entry.enter(JobState::Done);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use portolan_consensus::Consistency;
 use portolan_consensus::documents::Stored;
-use portolan_engine::{NodeError, SlotRange, SlotSet};
+use portolan_engine::SlotRange;
 use portolan_types::{Message, message};
 use tokio::time::sleep;
 
@@ -20,8 +20,8 @@ use super::outcome::Outcome;
 use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::keys;
-use crate::migration::{Job, Migrations};
-use crate::model::{Cluster, Node, ShardTraits};
+use crate::migration::{Job, JobState, Migrations};
+use crate::model::{Cluster, Shard, ShardTraits};
 
 /// The pause between two looks for new masters.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -44,20 +44,9 @@ impl Detour {
     }
 }
 
-/// Picks a slot to move from the shard at `index` to another shard and back. The purpose is to make the slots in
-/// `forbidden` writable again. This works because Kvrocks refuses writes only to the slots that it sent away last.
-/// `None` if there is no other slot or no other shard.
+/// Picks a slot outside of the ranges `taken` to move from the shard at `index` to another shard and back. `None` if
+/// there is no such slot or no other shard.
 pub(super) fn detour(
-    cluster: &Cluster,
-    job: &Job,
-    index: usize,
-    forbidden: SlotRange,
-) -> Option<Detour> {
-    detour_beside(cluster, index, [forbidden, job.slots])
-}
-
-/// A detour of a slot that is in none of the ranges `taken`.
-fn detour_beside(
     cluster: &Cluster,
     index: usize,
     taken: impl IntoIterator<Item = SlotRange>,
@@ -130,17 +119,20 @@ impl Migrator<'_> {
             return Ok(true);
         };
         let (cluster, mut is_settled) = (&stored.document, true);
-        let open = queue.document.jobs.iter().filter(|it| !it.state.is_over());
-        let moving = Vec::from_iter(open.map(|it| it.slots));
         for (index, shard) in cluster.shards.iter().enumerate() {
             let failover = shard.forks.newest();
             let is_new = failover > examined.get(&shard.id).copied().unwrap_or(0);
             let Some(master) = shard.master().filter(|_| is_new) else { continue };
-            match self.forbidden_at(cluster, master, &shard.slots).await {
+            let asked = async {
+                let (engine, access) = self.nodes.reach(cluster, master)?;
+                let forbidden = engine.write_forbidden_slots(&access, &shard.slots);
+                self.nodes.in_time(cluster, forbidden).await
+            };
+            match asked.await {
                 Ok(None) => drop(examined.insert(shard.id, failover)),
-                // A migration forbids writes to its own slots for a moment.
-                Ok(Some(slots)) if !moving.iter().any(|it| it.overlaps(slots)) => {
-                    let detour = detour_beside(cluster, index, moving.into_iter().chain([slots]));
+                Ok(Some(slots)) if !is_being_freed(&queue.document, shard, slots) => {
+                    let running = queue.document.jobs.iter().filter(|it| it.is_running());
+                    let detour = detour(cluster, index, running.map(|it| it.slots).chain([slots]));
                     let what = message!(
                         "cluster-new-master-forbids-writes",
                         "{addr}, the new master of shard {index}, forbids writes to slots {slots}, because it once sent them away",
@@ -152,7 +144,11 @@ impl Migrator<'_> {
                     }
                     let events = vec![(EventKind::MigrationFailed, text)];
                     self.commit(&stored, &queue, Outcome { events, ..Outcome::default() }).await?;
-                    examined.insert(shard.id, failover);
+                    // A detour can be cancelled, so its master is asked until it takes writes. Without one, the event
+                    // has left the remedy to the operator.
+                    if detour.is_none() {
+                        examined.insert(shard.id, failover);
+                    }
                     return Ok(false);
                 }
                 Ok(Some(_)) | Err(_) => is_settled = false,
@@ -160,23 +156,18 @@ impl Migrator<'_> {
         }
         Ok(is_settled)
     }
+}
 
-    /// The range that a master has sent away last, if it forbids writes to some of its `own` slots for that reason.
-    async fn forbidden_at(
-        &self,
-        cluster: &Cluster,
-        master: &Node,
-        own: &SlotSet,
-    ) -> Result<Option<SlotRange>, NodeError> {
-        let (engine, access) = self.nodes.reach(cluster, master)?;
-        for slots in own.ranges() {
-            let asked = self.nodes.in_time(cluster, engine.write_forbidden_slots(&access, *slots));
-            if let Some(forbidden) = asked.await? {
-                return Ok(Some(forbidden));
-            }
+/// Whether a migration will end a master's ban on writes to `forbidden`. A step forbids writes to its own slots for a
+/// moment. A detour that has not yet left shows as a migration to the shard that has its slot. That one stays queued if
+/// the way out fails, so the operator gets one failed migration, and not a new one each time.
+fn is_being_freed(queue: &Migrations, shard: &Shard, forbidden: SlotRange) -> bool {
+    queue.jobs.iter().any(|job| match job.state {
+        JobState::Queued | JobState::Paused => {
+            job.target == shard.id && shard.slots.contains(job.slots)
         }
-        Ok(None)
-    }
+        state => state.is_under_way() && job.in_flight().overlaps(forbidden),
+    })
 }
 
 #[cfg(test)]
@@ -191,14 +182,37 @@ mod tests {
         let id = queue.add("5".parse().unwrap(), 0, false);
         let job = queue.get_mut(id).unwrap().clone();
         let shut = "0-9".parse().unwrap();
-        let found = detour(&cluster, &job, 0, shut).unwrap();
+        let found = detour(&cluster, 0, [shut, job.slots]).unwrap();
         assert_eq!((found.there, found.back), (1, 0));
         assert_eq!(found.slot.to_string(), "10");
         assert!(write_forbidden_text(&job, Some(&found)).contains("slot 10 leaves it"));
 
         let rest = cluster.shards[0].slots.without(&job.slots.into());
         cluster.move_slots(&rest, 0, 1);
-        assert_eq!(detour(&cluster, &job, 0, shut), None, "it has no other");
+        assert_eq!(detour(&cluster, 0, [shut, job.slots]), None, "it has no other");
         assert!(write_forbidden_text(&job, None).contains("restart it"));
+    }
+
+    #[test]
+    fn a_ban_is_left_only_to_a_step_under_way_or_to_an_open_detour() {
+        let cluster = cluster(2, 1);
+        let shut = "0-9".parse().unwrap();
+        let is_left = |queue: &Migrations| is_being_freed(queue, &cluster.shards[0], shut);
+        let mut queue = Migrations::default();
+        queue.add("5".parse().unwrap(), 1, false);
+        for (state, expected) in [
+            (JobState::Running, true),
+            (JobState::Queued, false),
+            (JobState::Failed, false),
+            (JobState::Paused, false),
+        ] {
+            queue.jobs[0].enter(state);
+            assert_eq!(is_left(&queue), expected, "{state:?}");
+        }
+
+        detour(&cluster, 0, [shut]).unwrap().queue(&mut queue);
+        assert!(is_left(&queue));
+        queue.jobs.range_mut(..2).for_each(|job| job.enter(JobState::Cancelled));
+        assert!(!is_left(&queue));
     }
 }
