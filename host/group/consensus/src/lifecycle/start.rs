@@ -166,7 +166,12 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     room::answer(&member);
 
     let (weak, stop) = (member.downgrade(), &member.core().stop);
-    tokio::spawn(observe::report_end(raft.clone(), checkpointer, weak.clone()));
+    tokio::spawn(observe::report_end(
+        raft.clone(),
+        leadership_sender.subscribe(),
+        checkpointer,
+        weak.clone(),
+    ));
     tokio::spawn(heartbeats::run(raft.clone(), member.timing(), Arc::clone(&member.0.activity)));
     tokio::spawn(observe::follow_leadership(
         raft,

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
+use portolan_store::raft::TypeConfig;
 use portolan_store::{Checkpointer, MemberId, Raft, Space};
 use portolan_types::{Message, message};
 use tokio::sync::watch;
@@ -17,6 +19,8 @@ use crate::error::addresses;
 use crate::member::{Leadership, SILENCE, WeakMember};
 use crate::monitor::telemetry::Telemetry;
 use crate::peers::Peers;
+
+type ServerMetrics = RaftServerMetrics<TypeConfig>;
 
 /// How often the gauges are updated.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -31,14 +35,12 @@ pub(crate) async fn follow_leadership(
 ) {
     let mut server = raft.server_metrics();
     loop {
-        let now = {
-            let metrics = server.borrow_watched();
-            Leadership {
-                leader: metrics.current_leader,
-                is_self: metrics.state == ServerState::Leader
-                    && metrics.current_leader == Some(metrics.id),
-                term: metrics.vote.leader_id().term,
-            }
+        let metrics = server.borrow_watched().clone();
+        let now = Leadership {
+            leader: metrics.current_leader,
+            is_self: metrics.state == ServerState::Leader
+                && metrics.current_leader == Some(metrics.id),
+            term: metrics.vote.leader_id().term,
         };
         let before = *leadership.borrow();
         if now != before {
@@ -55,9 +57,9 @@ pub(crate) async fn follow_leadership(
             telemetry.term.set(now.term as i64);
             leadership.send_replace(now);
         }
-        follow_membership(&raft, &group, &peers);
+        follow_membership(&raft, &metrics, &group, &peers);
         let changed = tokio::select! {
-            changed = server.changed() => changed,
+            changed = server.wait_until(|next| has_news(&metrics, next)) => changed.map(drop),
             () = group.history.eligibility_changed.notified() => Ok(()),
         };
         if changed.is_err() {
@@ -67,11 +69,17 @@ pub(crate) async fn follow_leadership(
     }
 }
 
+/// Whether the metrics differ in more than the time of the last contact with the leader, which every append changes.
+fn has_news(before: &ServerMetrics, now: &ServerMetrics) -> bool {
+    (before.vote, before.state, before.current_leader) != (now.vote, now.state, now.current_leader)
+        || before.membership_config != now.membership_config
+        || before.committed_membership_config != now.committed_membership_config
+}
+
 /// Reacts to a change of the Raft membership. This member may stand for election only while it is listed as a voter
 /// with its current data directory and address. Connections to the other members switch to their new addresses. Those
 /// addresses are also saved, in case the checkpoint is ever lost.
-fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
-    let metrics = raft.server_metrics().borrow_watched().clone();
+fn follow_membership(raft: &Raft, metrics: &ServerMetrics, group: &Group, links: &Peers) {
     let membership = metrics.membership_config.membership();
     // The Raft core has not reported a membership yet.
     if membership.nodes().next().is_none() {
@@ -116,9 +124,14 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
 
 /// Reports the end of the Raft core or of the checkpoint thread, by an error or a panic. The member cannot work
 /// without either.
-pub(crate) async fn report_end(raft: Raft, checkpointer: Checkpointer, member: WeakMember) {
+pub(crate) async fn report_end(
+    raft: Raft,
+    leadership: watch::Receiver<Leadership>,
+    checkpointer: Checkpointer,
+    member: WeakMember,
+) {
     let reason = tokio::select! {
-        reason = core_ended(&raft) => reason,
+        reason = core_ended(&raft, leadership) => reason,
         () = checkpointer.ended() => message!("group-checkpoint-thread-ended", "the checkpoint's thread has ended; the log says why"),
     };
     let Some(member) = member.running() else {
@@ -129,10 +142,9 @@ pub(crate) async fn report_end(raft: Raft, checkpointer: Checkpointer, member: W
     member.lifecycle().fail(error.to_string());
 }
 
-async fn core_ended(raft: &Raft) -> Message {
-    // Wait for the server's metrics to close, because the other metrics change with every message.
-    let mut server = raft.server_metrics();
-    while server.changed().await.is_ok() {}
+async fn core_ended(raft: &Raft, mut leadership: watch::Receiver<Leadership>) -> Message {
+    // `leadership` closes with the Raft core. So do the core's own metrics, but they change with every message.
+    while leadership.changed().await.is_ok() {}
     match &raft.metrics().borrow_watched().running_state {
         Err(fatal) => Message::verbatim(fatal),
         // A panic is not reported as an error.
