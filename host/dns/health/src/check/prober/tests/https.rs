@@ -35,12 +35,11 @@ fn asked(kind: &str, server: &Server, more: Value) -> Value {
 async fn only_a_check_without_a_secret_prefers_the_cheapest_key_exchange() {
     let (prober, _, _dir) = trusting();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let strongest = portolan_tls::provider().kx_groups[0].name();
     for (mut check, expected) in [
         (json!({"type": "tls"}), NamedGroup::X25519),
         (json!({"type": "https", "path": "/health"}), NamedGroup::X25519),
-        (json!({"type": "https", "path": "/health?key=1"}), strongest),
-        (json!({"type": "https", "headers": {"x-tenant": "1"}}), strongest),
+        (json!({"type": "https", "path": "/health?key=1"}), NamedGroup::secp384r1),
+        (json!({"type": "https", "headers": {"x-tenant": "1"}}), NamedGroup::secp384r1),
     ] {
         check["port"] = listener.local_addr().unwrap().port().into();
         let first_offered = async {
