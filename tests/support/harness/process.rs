@@ -74,6 +74,25 @@ impl Process {
         self.child.wait().expect("reap the child");
     }
 
+    /// The same, also for the children of its main thread. A fresh fork of a server still holds the server's port.
+    pub(crate) fn kill9_with_forks(&mut self) {
+        if self.ended().is_some() {
+            return;
+        }
+        self.pause_now();
+        let listed = fs::read_to_string(format!("/proc/{0}/task/{0}/children", self.id()));
+        for fork in listed.expect("list the forks").split_whitespace() {
+            // The suspended parent cannot reap a fork, so its id stays valid.
+            kill(Pid::from_raw(fork.parse().expect("a pid")), Signal::SIGKILL)
+                .expect("kill a fork");
+            let status = format!("/proc/{fork}/status");
+            while fs::read_to_string(&status).is_ok_and(|it| !it.contains("(zombie)")) {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
+        self.kill9();
+    }
+
     /// Asks it to stop.
     pub fn sigterm(&self) {
         self.signal(Signal::SIGTERM);

@@ -161,7 +161,7 @@ impl RedisServer {
 
     /// `kill -9`, and waits until it is gone. The data stays.
     pub fn kill(&mut self) {
-        self.process.kill9();
+        self.process.kill9_with_forks();
         self.is_running = false;
     }
 
@@ -178,7 +178,7 @@ impl RedisServer {
     /// Starts it again on its data and port, killing it first if it runs.
     pub async fn restart(&mut self) {
         if self.process.ended().is_none() {
-            self.process.kill9();
+            self.process.kill9_with_forks();
         }
         self.process = launch(&self.options, self.home.path(), &self.port);
         self.is_running = true;
@@ -208,7 +208,7 @@ impl RedisServer {
 
     /// Starts it again on its data and another port, as after a move to another machine.
     pub async fn restart_elsewhere(&mut self) {
-        self.process.kill9();
+        self.process.kill9_with_forks();
         (self.port, self._bus) = reserve_with_bus();
         self.restart().await;
     }
