@@ -192,8 +192,19 @@ impl<'a> Scene<'a> {
         sleep(BEYOND_LAST_INSTANT).await;
         self.master().kill();
         let mut exposure = self.witness(self.intact()).await;
-        // A dead process's sockets still deliver what they hold, so the routes stay cut until then.
+        // A dead process's sockets still deliver what they hold, so the routes stay cut until a replica has stopped
+        // reading them. A failover is stored before that.
         self.testbed.replaced(self.index).await;
+        eventually("a replica is promoted", async || {
+            for &replica in &self.shard.replicas {
+                let info = self.testbed.nodes[replica].try_call(&["INFO", "replication"]).await?;
+                if info.text().contains("role:master") {
+                    return Ok(());
+                }
+            }
+            Err("all are replicas".to_owned())
+        })
+        .await;
         self.mend(replicas);
         if self.rng.below(2) == 0 {
             empty(self.master());
