@@ -173,7 +173,7 @@ pub(crate) async fn put(node: &RedisServer, key: &str, value: &str) {
 /// Waits until a node acknowledges a write.
 pub(crate) async fn takes_write(node: &RedisServer, key: &str, value: &str) {
     eventually(&format!("{} takes {key}", node.addr()), async || {
-        match node.call(&["SET", key, value]).await {
+        match node.try_call(&["SET", key, value]).await? {
             Resp::Simple(_) => Ok(()),
             other => Err(other.text()),
         }

@@ -316,12 +316,14 @@ async fn an_emptied_master_that_takes_writes_unseen_keeps_them_until_it_is_adopt
 
     let consent = scene.awaits_adoption(0).await;
     scene.probed().await;
+    // The fence disconnects the node's clients.
     let is_read_only = async || {
-        let answer = scene.nodes[0].call(&["DEL", "absent"]).await.text();
+        let answer = scene.nodes[0].try_call(&["DEL", "absent"]).await?.text();
         if answer.contains("READONLY") { Ok(()) } else { Err(answer) }
     };
     scene.until("it takes no more writes", is_read_only).await;
-    assert_eq!(scene.nodes[0].call(&["GET", "unseen"]).await.text(), "value");
+    let read = async || scene.nodes[0].try_call(&["GET", "unseen"]).await;
+    assert_eq!(scene.until("it answers", read).await.text(), "value");
     portolan(&scene.group, &consent).await;
     scene.is_copy(0, 1).await;
     assert_eq!(scene.missing().await, 0);
