@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_tests::{Flavour, ahead_of_other_tests};
+use portolan_tests::Flavour;
 use serde_json::json;
 
 use super::seeded::number_in;
@@ -23,7 +23,6 @@ async fn first_shard_is_hot(scene: &Scene) {
 
 on_servers!(a_schedule_tries_one_step_against_a_hot_key_and_waits_for_another_load: redis_7, kvrocks);
 async fn a_schedule_tries_one_step_against_a_hot_key_and_waits_for_another_load(flavour: Flavour) {
-    ahead_of_other_tests();
     let scene = three_shards(flavour, false).await;
     let traffic = Traffic::start(scene.nodes[0].addr(), Command::Get, vec![(key_in(100), 3_000.0)]);
     first_shard_is_hot(&scene).await;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_tests::{Flavour, Rng, ahead_of_other_tests, hash_slot};
+use portolan_tests::{Flavour, Rng, hash_slot};
 use serde_json::{Value, json};
 
 use super::servers::{FIRST_SHARD, can_count, even, figure, fullest, three_shards};
@@ -137,7 +137,6 @@ fn skewed_load(rng: &mut Rng) -> Rates {
 // Every command of a run costs the same, so the servers' counts of commands judge the processor time without its noise.
 #[tokio::test]
 async fn a_shifting_load_is_evened_out_as_promised_or_nothing_is_promised() {
-    ahead_of_other_tests();
     for (seed, flavour) in seeds() {
         let (rng, scene) = (&mut Rng::new(seed), three_shards(flavour, true).await);
         let command = if can_count(flavour) { Command::Costly } else { Command::Get };

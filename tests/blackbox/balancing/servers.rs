@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, Setup, built_plugins, hash_slot};
+use portolan_tests::{
+    Flavour, RedisOptions, RedisServer, Setup, ahead_of_other_tests, built_plugins, hash_slot,
+};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -20,6 +22,8 @@ pub(super) fn with_policies() -> Setup {
 
 /// Three shards without replicas. With `counts`, the servers count for each slot if they can.
 pub(super) async fn three_shards(flavour: Flavour, counts: bool) -> Scene {
+    // All stories with traffic have the same priority, or one would keep the servers of another from answering.
+    ahead_of_other_tests();
     let options = match counts && can_count(flavour) {
         true => RedisOptions::new(flavour).with("cluster-slot-stats-enabled", "yes"),
         false => RedisOptions::new(flavour),

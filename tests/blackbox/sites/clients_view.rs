@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use portolan_tests::Site::{East, West};
 use portolan_tests::{
-    Disk, Flavour, Network, RedisOptions, Setup, TwoSites, dig, eventually, resolve,
+    Disk, Flavour, Network, RedisOptions, Setup, TwoSites, ahead_of_other_tests, dig, eventually,
+    resolve,
 };
 use serde_json::{Value, json};
 
@@ -92,6 +93,8 @@ async fn a_spare_with_another_page_is_reported_and_only_that_page_can_be_accepte
 
 #[tokio::test]
 async fn a_spare_that_cannot_renew_its_certificate_is_reported_ahead_without_a_question() {
+    // The warning takes three evaluations, and the leader rests twenty times as long as each of them took.
+    ahead_of_other_tests();
     let (sites, mut web, _network) = shop(3).await;
     web.set(West, Setting::ExpiresSoon).await;
     web.serves(West).await.unwrap();
