@@ -1,5 +1,6 @@
 //! The instructions and allocations of a write, a read and a health check, which callgrind counts in all members. Unlike
-//! rates, they do not depend on the machine or on its other work. The kernel's instructions are not included.
+//! rates, they do not depend on the machine or on its other work, except for the background work beside the checks, which
+//! runs by the clock. The kernel's instructions are not included.
 
 use std::fs;
 use std::ops::Range;
