@@ -140,8 +140,7 @@ fn no_slot_leaves_a_master_whose_lost_keys_a_replica_keeps() {
         let loss = stage.journal.cluster().shards[0].loss.clone();
         assert!(loss.is_some_and(|it| it.kept_by.is_some()));
         assert_eq!(owner(), Some(0));
-        let jobs = stage.shards().migrator.migrations(NAMESPACE, CLUSTER).await.unwrap();
-        let reason = &jobs[0].job.reason;
+        let reason = stage.journal.jobs().remove(0).reason;
         assert!(reason.as_ref().is_some_and(|it| it.contains("has lost writes")), "{reason:?}");
 
         world.restart(replica);
