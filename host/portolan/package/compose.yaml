@@ -5,7 +5,7 @@
 name: portolan
 
 x-member: &member
-  image: ${PORTOLAN_IMAGE:-localhost/portolan:0.5.0-dev}
+  image: ${PORTOLAN_IMAGE:-localhost/portolan:0.6.0-dev}
   entrypoint: [/usr/bin/start-member]
   restart: unless-stopped
   stop_grace_period: 30s

@@ -48,7 +48,7 @@ def test_the_sbom_is_valid_and_describes_what_is_shipped(unpacked):
     bill = json.loads(text)
     components = [bill["metadata"]["component"], *bill["components"]]
     by_name = {component["name"]: component for component in components}
-    assert {"wasmtime", "openraft", "ring", "wit-bindgen"} <= by_name.keys()
+    assert {"wasmtime", "openraft", "aws-lc-rs", "wit-bindgen"} <= by_name.keys()
     assert not {"portolan-tests", "proptest", "serde_derive", "windows-sys", "portolan-sandbox-guest"} & by_name.keys()
     assert [component["name"] for component in components if "licenses" not in component] == []
     for name, file in {"portolan": unpacked / "usr/bin/portolan", "portolan-drain": PLUGINS / "drain.wasm"}.items():

@@ -26,7 +26,9 @@ async fn a_flood_of_lines_fills_neither_the_log_nor_an_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_huge_list_is_refused_with_the_name_of_its_limit() {
-    let sandbox = sandbox(SandboxOptions { result_bytes: 1 << 20, compute_ms: 2_500, ..options() });
+    let (result_bytes, sent_bytes) = (1 << 20, 1 << 10);
+    let sandbox =
+        sandbox(SandboxOptions { result_bytes, sent_bytes, compute_ms: 2_500, ..options() });
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let error = plugin.read("huge.example", None, None).await.unwrap_err();
     assert!(

@@ -29,7 +29,7 @@ mod time;
 
 use std::sync::Arc;
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 
 pub use authority::{Authority, MEMBER_LIFETIME};
 pub use certificate_info::CertificateInfo;
@@ -47,12 +47,8 @@ pub use public::{RootsError, public_https, public_verifier};
 pub use time::{cheap_client_builder, client_builder, now};
 
 /// The cryptography provider of all TLS configurations.
-#[expect(
-    deprecated,
-    reason = "ring has no post-quantum key exchange, but all our other cryptography is ring's"
-)]
 pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 /// Makes [`provider`] the default of the process, which HTTP clients need. Later calls do nothing.

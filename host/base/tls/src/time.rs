@@ -30,8 +30,8 @@ pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVersions> {
     ClientConfig::builder_with_details(provider(), Arc::new(GroupTime))
 }
 
-/// Like [`client_builder`], for frequent connections that carry no secret. It offers X25519 first. rustls prefers the
-/// stronger P-384, which makes a handshake three times as dear.
+/// Like [`client_builder`], for frequent connections that carry no secret. It offers X25519 first. rustls prefers a
+/// post-quantum key exchange, which costs more, and only protects what is worth recording for years.
 pub fn cheap_client_builder() -> ConfigBuilder<ClientConfig, WantsVersions> {
     let mut provider = Arc::unwrap_or_clone(provider());
     provider.kx_groups.sort_by_key(|it| it.name() != NamedGroup::X25519);

@@ -1,11 +1,11 @@
 //! Checks whether the DS records of a zone match the keys that a server publishes for it. The zone need not be signed
 //! by Portolan.
 
+use aws_lc_rs::digest::digest;
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use hickory_proto::serialize::binary::BinEncodable as _;
 use portolan_dns::ZoneName;
-use ring::digest::digest;
 
 use crate::key::{DIGESTS, name_on_wire, zone_on_wire};
 

@@ -2,15 +2,15 @@
 
 use std::fmt::Display;
 
+use aws_lc_rs::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as P256, EcdsaKeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::ClusterKey;
 use portolan_dns::ZoneName;
 use portolan_keyring::Secrets;
 use portolan_types::message;
-use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384};
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as P256, EcdsaKeyPair, KeyPair as _};
 use serde::{Deserialize, Serialize};
 
 use crate::error::DnssecError;
@@ -53,7 +53,7 @@ impl ZoneKey {
             ))
         };
         let private = EcdsaKeyPair::generate_pkcs8(&P256, &random).map_err(|_| failed())?;
-        let pair = EcdsaKeyPair::from_pkcs8(&P256, private.as_ref(), &random);
+        let pair = EcdsaKeyPair::from_pkcs8(&P256, private.as_ref());
         // DNS leaves out the octet that marks an uncompressed point (RFC 6605 §4).
         let public = BASE64.encode(&pair.map_err(|_| failed())?.public_key().as_ref()[1..]);
         Ok(Self {
@@ -67,7 +67,7 @@ impl ZoneKey {
     pub(crate) fn open(&self, cluster: &ClusterKey, zone: &ZoneName) -> Option<EcdsaKeyPair> {
         let sealed = BASE64.decode(&self.sealed).ok()?;
         let private = cluster.open(&context(zone, &self.public), &sealed).ok()?;
-        EcdsaKeyPair::from_pkcs8(&P256, &private, &SystemRandom::new()).ok()
+        EcdsaKeyPair::from_pkcs8(&P256, &private).ok()
     }
 
     /// Lets a rotation of the cluster key visit the encrypted private key, to encrypt it again.

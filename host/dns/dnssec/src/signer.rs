@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 use std::fmt;
 
+use aws_lc_rs::digest::{Context, SHA256};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair as _};
 use hickory_proto::rr::{Record, RecordType};
 use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder};
 use parking_lot::Mutex;
 use portolan_consensus::ClusterKey;
 use portolan_dns::ZoneName;
-use ring::digest::{Context, SHA256};
-use ring::rand::SystemRandom;
-use ring::signature::{EcdsaKeyPair, KeyPair as _};
 
 use crate::key::{ALGORITHM, name_on_wire, zone_on_wire};
 use crate::zone_keys::{ZoneKeys, opaque};

@@ -6,7 +6,6 @@ mod claims;
 mod id_token;
 mod issuer;
 mod options;
-mod signatures;
 
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use portolan_quota::QuotaAccount;
 use portolan_types::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::Instrument as _;
-use wasmtime::{CallHook, Store, Trap, UpdateDeadline};
+use wasmtime::{Store, Trap, UpdateDeadline};
 use wasmtime_wasi::I32Exit;
 
 use crate::binding::Binding;
@@ -225,16 +225,10 @@ async fn instance(
     let mut store = Store::new(inner.sandbox.engine(), State::new(binding, budget, log, limits));
     store.limiter(|state| &mut state.meter);
     let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
-    let result_bytes = inner.sandbox.options.result_bytes;
-    store.call_hook(move |mut store, hook| {
-        // Wasmtime has one size limit for all data copied out of a plugin, but Portolan needs two. One is for the
-        // arguments of a host call, and one for the plugin's result. So set the right limit before each copy.
-        store.set_hostcall_fuel(match hook {
-            CallHook::ReturningFromWasm => result_bytes,
-            _ => host_call_bytes,
-        });
-        store.data_mut().meter.hook(hook)
-    });
+    // Wasmtime has one size limit for each copy out of a plugin, be it the arguments of a host call or the result. The
+    // guard's budget enforces `sent_bytes` exactly.
+    store.set_hostcall_fuel(host_call_bytes.max(inner.sandbox.options.result_bytes));
+    store.call_hook(|mut store, hook| store.data_mut().meter.hook(hook));
     store.set_epoch_deadline(1);
     store.epoch_deadline_callback(|_| Ok(UpdateDeadline::Yield(1)));
 
@@ -277,11 +271,9 @@ fn ended(
         let limit = limits.stack_bytes;
         return CallError::Stack { at, limit };
     }
-    // Detect that the plugin passed too much data to the host. Wasmtime reports this as exhausted "hostcall fuel" and
-    // has no public error type for it, so match the text. A backtrace means that the plugin was still running, so the
-    // data was an argument of a host function and not the plugin's result.
-    let root_cause = error.root_cause().to_string();
-    if root_cause.contains("fuel allocated for hostcalls") {
+    if let Some(Trap::HostcallFuelExhausted) = trap {
+        // A backtrace means that the plugin was still running, so the data was an argument of a host function and not
+        // the plugin's result.
         let (limit, option) = match error.is::<wasmtime::WasmBacktrace>() {
             true => (limits.sent_bytes, "sent_bytes"),
             false => (inner.sandbox.options.result_bytes, "result_bytes"),
@@ -302,7 +294,7 @@ fn ended(
         (_, Some(trap @ Trap::MemoryOutOfBounds)) => {
             format!("{trap} (too deep a recursion looks the same)")
         }
-        _ => root_cause,
+        _ => error.root_cause().to_string(),
     };
     let reason = match state.log.output_tail() {
         Some(tail) => format!("{cause}; last output: {}", quoted(&tail)),

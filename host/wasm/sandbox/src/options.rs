@@ -29,7 +29,7 @@ pub struct SandboxOptions {
     pub sent_bytes: usize,
     /// Per call: bytes of all responses, including headers.
     pub received_bytes: usize,
-    /// Per call: bytes of the result.
+    /// Per call: bytes of the result. A value below `sent_bytes` plus 1 MiB counts as that sum.
     pub result_bytes: usize,
     /// Per `apply` call of a DNS plugin: how long to poll for record changes that the provider has not finished yet.
     /// Milliseconds.

@@ -57,11 +57,6 @@ pub enum PluginsError {
         /// The providers, webhooks and the like that use the plugin and would not work with the new version.
         broken: Vec<BrokenUser>,
     },
-    /// The plugin cannot be installed yet, because members that still run the previous release could not read its trust
-    /// record.
-    #[error("this plugin can be installed once all members run this version")]
-    #[message("plugin-can-installed-once-all-members")]
-    Upgrading,
     /// Only a minority of the Raft voters has the plugin's WebAssembly file.
     #[error("only a minority of the voters has the component now, so nothing was changed: {holders}", holders = holders(.0))]
     #[message("plugin-only-minority-voters-component-now")]
@@ -93,7 +88,7 @@ impl PluginsError {
             Self::Component(_) | Self::OtherName { .. } => ErrorKind::Invalid,
             Self::NotFound(_) => ErrorKind::NotFound,
             Self::Directory | Self::InUse { .. } | Self::Breaks { .. } => ErrorKind::Conflict,
-            Self::Minority(_) | Self::Lost(_) | Self::Upgrading => ErrorKind::Unavailable,
+            Self::Minority(_) | Self::Lost(_) => ErrorKind::Unavailable,
             Self::Document(DocumentError::Store(_)) => ErrorKind::Store,
             Self::Disk { .. } | Self::Failed(_) | Self::Document(_) => ErrorKind::Internal,
         }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::{Consistency, Feature};
+use portolan_consensus::Consistency;
 use portolan_sandbox::{CredentialAsk, Plugin};
 
 use crate::{PluginTrust, PluginsError, Trusted, VersionDiff};
@@ -32,9 +32,6 @@ impl PluginTrust {
     /// configured provider or webhook. Such breakage is tolerated if the previous version is unavailable, as after a
     /// restore, because no other version can run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
-        if !self.member.has_feature(Feature::RecordAttributes) {
-            return Ok(());
-        }
         for (name, trusted) in self.records(Consistency::Stale).await? {
             if let Some(digest) = self.plugins.offered_digest(&name)
                 && !trusted.replaces_included

@@ -1,8 +1,7 @@
 //! What is stored about the trusted version of a plugin.
 
-use portolan_consensus::Feature;
 use portolan_consensus::documents::Document;
-use portolan_sandbox::{Asks, CredentialUse, Plugin, PluginKind, PluginState, PluginStatus};
+use portolan_sandbox::{Asks, Plugin, PluginKind, PluginState, PluginStatus};
 use portolan_types::{Message, now_ms};
 use serde::{Deserialize, Serialize};
 
@@ -62,20 +61,6 @@ impl Trusted {
         }
     }
 
-    /// The feature that all members must support before this record of a trusted plugin version may be stored.
-    /// Otherwise some member could not read it.
-    pub(crate) fn feature(&self) -> Feature {
-        let has_path =
-            self.asks.credentials.iter().any(|ask| ask.uses.contains(&CredentialUse::Path));
-        match self.kind {
-            PluginKind::SiteResource => Feature::SiteResources,
-            PluginKind::DnsProvider | PluginKind::MigrationPolicy if !has_path => {
-                Feature::FirstRelease
-            }
-            _ => Feature::Notifiers,
-        }
-    }
-
     /// The plugin's status on a member that does not have the component yet.
     pub(crate) fn awaited(self, name: String, error: Option<Message>) -> PluginStatus {
         PluginStatus {
@@ -107,36 +92,16 @@ impl Trusted {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json, to_value};
+    use serde_json::{from_value, json, to_value};
 
     use super::*;
 
-    fn stored(kind: &str, credentials: Value) -> Value {
-        json!({
-            "digest": "a".repeat(64), "version": "0.1.0", "kind": kind, "size": 3, "imports": [], "by": "admin",
-            "asks": {"hosts": [], "credentials": credentials, "settings": {}}, "at_ms": 1, "previous": null,
-        })
-    }
-
-    #[test]
-    fn new_kinds_and_uses_need_their_feature_level() {
-        for (kind, used, feature) in [
-            ("dns-provider", "query", Feature::FirstRelease),
-            ("migration-policy", "header", Feature::FirstRelease),
-            ("dns-provider", "path", Feature::Notifiers),
-            ("notifier", "query", Feature::Notifiers),
-            ("steering-policy", "header", Feature::Notifiers),
-            ("site-resource", "header", Feature::SiteResources),
-        ] {
-            let record = stored(kind, json!([{"name": "key", "uses": [used]}]));
-            let record: Trusted = from_value(record).unwrap();
-            assert_eq!(record.feature(), feature, "{kind} {used}");
-        }
-    }
-
     #[test]
     fn a_record_is_stored_as_before_unless_it_replaces_an_included_plugin() {
-        let mut stored = stored("dns-provider", json!([]));
+        let mut stored = json!({
+            "digest": "a".repeat(64), "version": "0.1.0", "kind": "dns-provider", "size": 3, "imports": [], "by": "admin",
+            "asks": {"hosts": [], "credentials": [], "settings": {}}, "at_ms": 1, "previous": null,
+        });
         for replaces in [false, true] {
             let record: Trusted = from_value(stored.clone()).unwrap();
             assert_eq!(record.replaces_included, replaces);

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, LostRace as _, Stored, decode, encode};
-use portolan_consensus::{Consistency, Feature, Member, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Member, Revision, Space, Txn};
 use portolan_sandbox::{Package, Plugin, PluginState, PluginStatus, Plugins, Trust, Verdict};
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -154,11 +154,6 @@ impl PluginTrust {
         is_in_program && status.error.is_none() && self.digest(&status.name).is_none()
     }
 
-    /// Whether all members run a release of Portolan that bundles plugins with the program.
-    pub fn is_included_everywhere(&self) -> bool {
-        self.member.has_feature(Feature::IncludedPlugins)
-    }
-
     /// The record of a plugin's trusted version, as this member knows it.
     pub fn record(&self, name: &str) -> Option<Trusted> {
         let key = key(name);
@@ -279,7 +274,6 @@ impl PluginTrust {
         if expected.is_some() && expected != before.as_ref().map(|it| &it.document) {
             return Err(not_trusted(name));
         }
-        self.check_level(&version)?;
         if !force {
             let broken = self.broken_by(&version).await?;
             if !broken.is_empty() {
@@ -299,7 +293,7 @@ impl PluginTrust {
         let known = before.as_ref().map(|before| before.document.digest);
         let included = self.plugins.included_digest(name);
         let replaces_included =
-            included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
+            included.is_some_and(|it| it != version.digest());
         let trusted = match &before {
             // This version is already the trusted one, so keep its stored trust record. Update only
             // `replaces_included`, which says whether the operator prefers it to the version bundled with the program.
@@ -338,7 +332,6 @@ impl PluginTrust {
         if self.mode == TrustMode::Directory || is_settled {
             return Ok(());
         }
-        self.check_level(version)?;
         let digest = version.digest().parse::<Digest>();
         let digest = digest.map_err(|error| PluginsError::Failed(error.0))?;
         self.obtain(digest).await?;
@@ -352,19 +345,7 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Refuses a DNS provider plugin that uses record attributes while some Raft members run an older release. Those
-    /// members could not load it.
-    fn check_level(&self, version: &Plugin) -> Result<(), PluginsError> {
-        match version.has_attributes() && !self.member.has_feature(Feature::RecordAttributes) {
-            true => Err(PluginsError::Upgrading),
-            false => Ok(()),
-        }
-    }
-
     async fn put(&self, name: &str, trusted: &Trusted, read: Revision) -> Result<(), PluginsError> {
-        if !self.member.has_feature(trusted.feature()) {
-            return Err(PluginsError::Upgrading);
-        }
         let key = key(name);
         let txn = Txn::new().guard(Space::Plugins, key.as_str(), read).put(
             Space::Plugins,

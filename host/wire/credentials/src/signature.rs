@@ -4,10 +4,10 @@
 mod tests;
 
 use ::hmac::{Hmac, KeyInit as _, Mac as _};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{self, EcdsaKeyPair, Ed25519KeyPair, RsaEncoding, RsaKeyPair};
+use aws_lc_rs::{digest, hmac};
 use md5::{Digest as _, Md5};
-use ring::rand::SystemRandom;
-use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, RsaEncoding, RsaKeyPair};
-use ring::{digest, hmac};
 use secrecy::ExposeSecret as _;
 use zeroize::Zeroizing;
 
@@ -58,8 +58,8 @@ pub struct HmacChain {
 }
 
 impl Hash {
-    /// This hash as an HMAC algorithm of the crate ring; `None` for MD5, which ring lacks.
-    fn in_ring(self) -> Option<hmac::Algorithm> {
+    /// This hash as an HMAC algorithm of AWS-LC; `None` for MD5, which it does not offer.
+    fn in_aws_lc(self) -> Option<hmac::Algorithm> {
         match self {
             Self::Sha1 => Some(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
             Self::Sha256 => Some(hmac::HMAC_SHA256),
@@ -70,14 +70,14 @@ impl Hash {
     }
 
     fn digest(self, message: &[u8]) -> Vec<u8> {
-        match self.in_ring() {
+        match self.in_aws_lc() {
             Some(hash) => digest::digest(hash.digest_algorithm(), message).as_ref().to_vec(),
             None => Md5::digest(message).to_vec(),
         }
     }
 
     fn hmac(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, CredentialError> {
-        if let Some(hash) = self.in_ring() {
+        if let Some(hash) = self.in_aws_lc() {
             return Ok(hmac::sign(&hmac::Key::new(hash, key), message).as_ref().to_vec());
         }
         let mac = Hmac::<Md5>::new_from_slice(key);
@@ -162,12 +162,12 @@ fn sign(key: &[u8], algorithm: Algorithm, data: &[u8]) -> Option<Vec<u8>> {
     let random = SystemRandom::new();
     let rsa = |padding: &'static dyn RsaEncoding| {
         let pair = RsaKeyPair::from_pkcs8(key).or_else(|_| RsaKeyPair::from_der(key)).ok()?;
-        let mut signature = vec![0; pair.public().modulus_len()];
+        let mut signature = vec![0; pair.public_modulus_len()];
         pair.sign(padding, &random, data, &mut signature).ok()?;
         Some(signature)
     };
     let ecdsa = |curve| {
-        let pair = EcdsaKeyPair::from_pkcs8(curve, key, &random).ok()?;
+        let pair = EcdsaKeyPair::from_pkcs8(curve, key).ok()?;
         Some(pair.sign(&random, data).ok()?.as_ref().to_vec())
     };
     match algorithm {

@@ -131,7 +131,7 @@ impl Registry {
             reason = login.mask(&reason);
         }
         if let OciDistributionError::UnauthorizedError { .. }
-        | OciDistributionError::AuthenticationFailure(_)
+        | OciDistributionError::AuthenticationFailure { .. }
         | OciDistributionError::ServerError { code: 401, .. } = error
         {
             if let Some(Login { origin, .. }) = &self.login {

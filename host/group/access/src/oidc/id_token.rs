@@ -2,11 +2,13 @@
 
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::jwk::Jwk;
-use jsonwebtoken::{DecodingKey, Validation, dangerous, decode, decode_header};
+use jsonwebtoken::{
+    AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation, dangerous, decode, decode_header,
+};
 use portolan_types::message;
 
+use super::SignInError;
 use super::claims::Claims;
-use super::{SignInError, signatures};
 
 /// The tolerated difference between the issuer's clock and the group's, in seconds.
 const LEEWAY_S: f64 = 60.0;
@@ -24,7 +26,6 @@ pub(super) fn verify(
     audiences: &[&str],
     now_ms: u64,
 ) -> Result<Claims, SignInError> {
-    signatures::install();
     let header = decode_header(token).map_err(refusal)?;
     let mut validation = Validation::new(header.alg);
     validation.set_required_spec_claims(&["iss", "sub", "aud", "exp"]);
@@ -33,8 +34,8 @@ pub(super) fn verify(
     // Check the expiry below instead: the library would use this machine's clock rather than the group's.
     validation.validate_exp = false;
     let keys = keys.iter().filter(|it| header.kid.is_none() || it.common.key_id == header.kid);
-    let mut tried =
-        keys.flat_map(DecodingKey::from_jwk).map(|key| decode::<Claims>(token, &key, &validation));
+    let keys = keys.filter_map(public_key).filter(|key| key.family() == header.alg.family());
+    let mut tried = keys.map(|key| decode::<Claims>(token, &key, &validation));
     let signed = tried
         .find(|it| !matches!(it.as_ref().map_err(Error::kind), Err(ErrorKind::InvalidSignature)));
     let signed = signed.ok_or_else(|| {
@@ -52,6 +53,18 @@ pub(super) fn verify(
         )));
     }
     Ok(claims)
+}
+
+/// The issuer's key, unless it is symmetric: everybody can read the issuer's keys, and could sign with such a key.
+fn public_key(published: &Jwk) -> Option<DecodingKey> {
+    let key = DecodingKey::from_jwk(published).ok()?;
+    match key.kind() {
+        // Some identity providers write the modulus with a leading sign byte, which AWS-LC refuses.
+        DecodingKeyKind::RsaModulusExponent { n, e } => {
+            Some(DecodingKey::from_rsa_raw_components(n.strip_prefix(&[0]).unwrap_or(n), e))
+        }
+        DecodingKeyKind::SecretOrDer(_) => (key.family() != AlgorithmFamily::Hmac).then_some(key),
+    }
 }
 
 /// Checks that a person's OpenID Connect ID token was issued to this client, for the sign-in attempt with this nonce.
@@ -90,10 +103,14 @@ fn refusal(error: Error) -> SignInError {
 
 #[cfg(test)]
 mod tests {
+    use aws_lc_rs::hmac;
+    use aws_lc_rs::rand::SystemRandom;
+    use aws_lc_rs::rsa::KeySize;
+    use aws_lc_rs::signature::{
+        Ed25519KeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKeyPair, RsaPublicKeyComponents,
+    };
     use base64::Engine as _;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-    use ring::hmac;
-    use ring::signature::{Ed25519KeyPair, KeyPair as _};
     use serde_json::{Value, json};
 
     use super::*;
@@ -135,6 +152,23 @@ mod tests {
         }
         assert!(with("exp", json!(930)).contains("expired"));
         assert!(with("nbf", json!(1_070)).contains("not valid yet"));
+    }
+
+    #[test]
+    fn an_rsa_modulus_may_have_a_sign_byte() {
+        let pair = RsaKeyPair::generate(KeySize::Rsa2048).unwrap();
+        let claims = json!({"iss": "idp", "sub": "1", "aud": "us", "exp": 1_000});
+        let parts = [json!({"alg": "RS256"}), claims].map(|it| BASE64.encode(it.to_string()));
+        let (text, mut signature) = (parts.join("."), [0; 256]);
+        pair.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature)
+            .unwrap();
+        let token = format!("{text}.{}", BASE64.encode(signature));
+        let RsaPublicKeyComponents::<Vec<u8>> { n, e } = pair.public_key().into();
+        for n in [[&[0], &n[..]].concat(), n] {
+            let key = json!({"kty": "RSA", "n": BASE64.encode(n), "e": BASE64.encode(&e)});
+            let keys = [serde_json::from_value(key).unwrap()];
+            verify(&token, &keys, "idp", &["us"], 1_000_000).unwrap();
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The first release of each feature level, starting with level 1. [`crate::Feature`] says what each level adds.
-pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /// The oldest and the newest version of the member-to-member protocol that this daemon speaks. Each release still
 /// speaks the newest version of the release before it. Version 2 has the same messages as version 1, but splits long

@@ -31,10 +31,6 @@ impl ConditionSource for PluginTrust {
             is_new: is_new(&status.name),
             ..status.into()
         });
-        // During an upgrade, leave unused bundled plugins out of this member's status report. A member on an older
-        // release would wrongly warn that the members have different plugins.
-        let are_spares_known = self.is_included_everywhere();
-        let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
         let installed: Vec<PluginFact> = facts.collect();
         let failed = failed(member, &installed).into_iter().collect();
         Ok((installed, failed))

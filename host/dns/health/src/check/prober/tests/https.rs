@@ -38,8 +38,8 @@ async fn only_a_check_without_a_secret_prefers_the_cheapest_key_exchange() {
     for (mut check, expected) in [
         (json!({"type": "tls"}), NamedGroup::X25519),
         (json!({"type": "https", "path": "/health"}), NamedGroup::X25519),
-        (json!({"type": "https", "path": "/health?key=1"}), NamedGroup::secp384r1),
-        (json!({"type": "https", "headers": {"x-tenant": "1"}}), NamedGroup::secp384r1),
+        (json!({"type": "https", "path": "/health?key=1"}), NamedGroup::X25519MLKEM768),
+        (json!({"type": "https", "headers": {"x-tenant": "1"}}), NamedGroup::X25519MLKEM768),
     ] {
         check["port"] = listener.local_addr().unwrap().port().into();
         let first_offered = async {
