@@ -348,8 +348,7 @@ pub struct Lineage {
     /// The size of the append-only file; `None` if the file is about to be rewritten. Between rewrites, the size only
     /// grows.
     pub log_bytes: Option<u64>,
-    /// The size of the append-only file's base (`aof_base_size`). Older daemons do not know this field, so it is stored
-    /// only once the group's feature level is 4 or higher.
+    /// The size of the append-only file's base (`aof_base_size`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_bytes: Option<u64>,
     /// How many writes the node's last snapshot lacks.

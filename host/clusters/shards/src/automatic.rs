@@ -31,7 +31,7 @@ pub struct Automatic {
     /// The largest number of bytes that one run of the balancing policy may move, as far as sizes are known.
     #[serde(default)]
     pub max_bytes: Option<u64>,
-    /// The rate limit of each plan, in bytes per second. Stored from feature level 5.
+    /// The rate limit of each plan, in bytes per second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes_per_s: Option<u64>,
 }

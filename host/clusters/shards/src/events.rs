@@ -79,18 +79,6 @@ impl EventKind {
                 | Self::WritesLost
         )
     }
-
-    /// The closest equivalent of this event kind among those that Portolan's first release knows, for members that
-    /// still run that release.
-    pub fn in_first_release(self) -> Self {
-        match self {
-            Self::WritesLost => Self::Conflict,
-            Self::NodeAdded | Self::NodeRemoved | Self::ShardAdded | Self::ShardRemoved => {
-                Self::TopologyPushed
-            }
-            kind => kind,
-        }
-    }
 }
 
 /// Whether an event reports lost writes, or a failover that no operator requested.

@@ -20,7 +20,6 @@ pub(crate) struct Position {
     pub(crate) offset: u64,
 }
 
-/// Stored from feature level 5.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Files {

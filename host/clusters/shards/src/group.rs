@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
 use portolan_consensus::documents::{DocumentError, Documents};
 use portolan_consensus::{
-    ClusterKey, Consistency, Feature, Member, Record, Revision, Space, Txn, WatchError,
+    ClusterKey, Consistency, Member, Record, Revision, Space, Txn, WatchError,
 };
 use portolan_engine::NodeId;
 use portolan_types::{Message, now_ms};
@@ -64,9 +64,6 @@ pub trait Group: Send + Sync {
 
     /// The key that encrypts passwords. `None` before this member belongs to a group.
     fn key(&self) -> Option<ClusterKey>;
-
-    /// Whether every member can read what a feature writes.
-    fn supports(&self, feature: Feature) -> bool;
 
     /// Runs an action that accompanies a change to the store, such as logging it or updating metrics. A dry run skips
     /// the action.
@@ -173,10 +170,6 @@ impl Group for Member {
 
     fn key(&self) -> Option<ClusterKey> {
         self.cluster_key()
-    }
-
-    fn supports(&self, feature: Feature) -> bool {
-        self.has_feature(feature)
     }
 
     fn side_effect(&self, effect: &dyn Fn()) {

@@ -122,7 +122,7 @@ pub struct Job {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
-    /// The id of the plan that the migration belongs to. This and the following fields are stored from feature level 5.
+    /// The id of the plan that the migration belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<u64>,
     /// What the slots held when the migration was requested.
@@ -271,8 +271,7 @@ pub(crate) struct Migrations {
     next: u64,
     /// The migrations, oldest first.
     pub jobs: VecDeque<Job>,
-    /// For each recent plan, what became of those of its migrations that are no longer in `jobs`. Stored from feature
-    /// level 5.
+    /// For each recent plan, what became of those of its migrations that are no longer in `jobs`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dropped: BTreeMap<u64, DroppedJobs>,
 }

@@ -123,7 +123,7 @@ pub struct Loss {
     /// Whether an operator has accepted the data loss. The leader then removes this `Loss` from the shard.
     pub is_accepted: bool,
     /// Whether the master was restored from a backup. It is then not replaced until an operator chooses between its data
-    /// and that of `kept_by`. Stored from feature level 5.
+    /// and that of `kept_by`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restore: bool,
 }
@@ -232,22 +232,20 @@ pub struct Cluster {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
     /// Whether Redis Sentinels can fail over this cluster: enough of them were monitoring its nodes at the leader's
-    /// last check. Stored only once all members support feature level 4.
+    /// last check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_left_to_sentinels: bool,
-    /// The credentials for the Sentinel from which the cluster was imported, if it needs a password. Stored from
-    /// feature level 4.
+    /// The credentials for the Sentinel from which the cluster was imported, if it needs a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentinel_login: Option<SentinelLogin>,
     /// Whether Portolan only watches the cluster and sends it no commands. The stored topology then follows the nodes.
-    /// Stored from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_watched: bool,
     /// Whether the cluster was restored from a backup and still awaits an operator's choice between managing and only
-    /// watching it. This field is stored only once the Raft group has reached feature level 4.
+    /// watching it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
-    /// The number by which a replica set's servers and data are told from those of another. Stored from feature level 5.
+    /// The number by which a replica set's servers and data are told from those of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<SetTag>,
 }
@@ -272,18 +270,6 @@ impl Cluster {
     /// Whether the nodes agree on the topology by gossip, as in Redis and Valkey cluster mode.
     pub fn uses_gossip(&self) -> bool {
         self.mode.is_sharded() && self.engine.uses_gossip()
-    }
-
-    /// Whether the cluster uses anything that needs [`Feature::ReplicaSets`](portolan_consensus::Feature::ReplicaSets).
-    pub fn needs_upgrade(&self) -> bool {
-        let ClusterSettings { home_site, replica_max_lag, min_replicas_to_write, .. } =
-            &self.settings;
-        !self.mode.is_sharded()
-            || self.sealed_tls.is_some()
-            || home_site.is_some()
-            || replica_max_lag.is_some()
-            || min_replicas_to_write.is_some()
-            || self.nodes().any(|(_, node)| !node.placement.is_empty())
     }
 
     /// The `min-replicas-to-write` that the master of a shard gets.

@@ -47,7 +47,7 @@ pub struct PlannedMove {
     pub expected_gain: f64,
     /// The size of the slots' keys, as Portolan has measured it. For a move that was not measured, the policy's estimate.
     pub estimated_bytes: Option<u64>,
-    /// The number of keys in the slots, if they were measured. Stored from feature level 5.
+    /// The number of keys in the slots, if they were measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
     /// Why Portolan refuses this slot move, which the balancing policy has proposed. Absent if the move is accepted.
@@ -98,7 +98,7 @@ pub struct Plan {
     pub nothing_to_do: Vec<Message>,
     /// The slot moves that the balancing policy has considered and rejected.
     pub rejected: Vec<RejectedMove>,
-    /// The terms of the plan's migrations. This and the following fields are stored from feature level 5.
+    /// The terms of the plan's migrations.
     #[serde(flatten)]
     pub terms: Terms,
     /// Whether the cluster's schedule has made the plan.
@@ -226,12 +226,6 @@ impl Plan {
             node_changes,
             effect: None,
         }
-    }
-
-    /// The plan without the fields of feature level 5.
-    pub(crate) fn below_level_5(mut self) -> Self {
-        self.moves.iter_mut().for_each(|it| it.keys = None);
-        Self { is_scheduled: false, warnings: vec![], node_changes: vec![], effect: None, ..self }
     }
 
     /// The ids of the migrations that carry out the plan.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portolan_consensus::documents::{
     Document, DocumentError, PutDocument as _, Stored, decode, until_settled,
 };
-use portolan_consensus::{Consistency, Feature, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::NodeId;
 use portolan_types::message;
 
@@ -14,7 +14,7 @@ use crate::events::NewEvent;
 use crate::group::Group;
 use crate::keys;
 use crate::metrics::ClusterMetrics;
-use crate::migration::{Job, Migrations, Terms};
+use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Namespace};
 use crate::names::{ClusterRef, Name};
 use crate::service::parse_cluster;
@@ -37,56 +37,6 @@ pub(crate) struct ClusterStore {
 impl ClusterStore {
     pub(crate) fn new(group: Arc<dyn Group>, metrics: ClusterMetrics) -> Self {
         Self { group, metrics: Arc::new(metrics) }
-    }
-
-    /// Whether all members run a release that supports [`Feature::ClusterSafety`]. Only then may that feature's fields
-    /// and events be stored.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.group.supports(Feature::ClusterSafety)
-    }
-
-    /// Whether all members support feature level 4. From that level, the store may record each node's server process,
-    /// and whether Portolan manages or only watches a cluster.
-    pub(crate) fn is_at_level_4(&self) -> bool {
-        self.group.supports(Feature::NodeIdentity)
-    }
-
-    /// Whether all members support [`Feature::DataProof`].
-    pub(crate) fn is_at_level_5(&self) -> bool {
-        self.group.supports(Feature::DataProof)
-    }
-
-    /// Whether all members support [`Feature::MigrationSteps`].
-    pub(crate) fn has_steps(&self) -> bool {
-        self.group.supports(Feature::MigrationSteps)
-    }
-
-    /// Fails if the terms of a migration are invalid, or cannot be stored yet.
-    pub(crate) fn check_terms(&self, terms: &Terms) -> Result<(), ShardsError> {
-        terms.check()?;
-        self.check_steps_if(*terms != Terms::default())
-    }
-
-    /// Fails if a request `needs` [`Feature::MigrationSteps`] and some member lacks it.
-    pub(crate) fn check_steps_if(&self, needs: bool) -> Result<(), ShardsError> {
-        match needs && !self.has_steps() {
-            true => Err(ShardsError::Conflict(message!(
-                "cluster-migration-terms-need-upgrade",
-                "rate limits, accepted risks, accepted evictions and plans that change replicas need all members to be upgraded"
-            ))),
-            false => Ok(()),
-        }
-    }
-
-    /// Fails unless all members support [`Feature::ReplicaSets`], so that the fields which it adds may be stored.
-    pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
-        match self.group.supports(Feature::ReplicaSets) {
-            true => Ok(()),
-            false => Err(ShardsError::Conflict(message!(
-                "cluster-replica-sets-tls-nodes-placement",
-                "replica sets, TLS to nodes, placement and drains need all members to be upgraded"
-            ))),
-        }
     }
 
     pub(crate) async fn load<D: Document>(
@@ -286,16 +236,10 @@ impl ClusterStore {
         change: Txn,
         events: &[NewEvent],
     ) -> Result<Revision, ShardsError> {
-        let mut events = events.to_vec();
-        if !self.is_upgraded() {
-            for (kind, _) in &mut events {
-                *kind = kind.in_first_release();
-            }
-        }
         let key = keys::events(cluster_ref);
-        let modified = self.group.commit(change, &key, &events).await?;
+        let modified = self.group.commit(change, &key, events).await?;
         self.group.side_effect(&|| {
-        for (kind, text) in &events {
+        for (kind, text) in events {
             self.metrics.event(cluster_ref, *kind);
             if kind.is_trouble() {
                 tracing::warn!(namespace = %cluster_ref.namespace, cluster = %cluster_ref.cluster, "{text}");

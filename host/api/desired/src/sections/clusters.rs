@@ -164,7 +164,6 @@ impl Section for Clusters {
             let differs = |field: &str| before.fields.get(field) != after.fields.get(field);
             let has_new = |secret: &str| change.secrets.iter().any(|it| it == secret);
             let mode = cluster.mode.unwrap_or_default();
-            shards.provisioner.check_mode(mode)?;
             let note = |report: Option<PushReport>| {
                 let advice = report.into_iter().flat_map(|it| [it.warnings, it.notes]).flatten();
                 context.notes.lock().extend(advice.map(|it| format!("{}: {it}", change.name)));

@@ -69,11 +69,6 @@ pub(super) struct RoundInputs<'a> {
     pub(super) health: &'a ProbeHistory,
     /// The options, with the cluster's own settings applied.
     pub(super) options: &'a ShardsOptions,
-    /// Whether all members run a version that can read stored handovers (planned failovers) and records of data loss.
-    pub(super) is_upgraded: bool,
-    /// Whether the group is at feature level 3, so that the fields `shortfall` of a shard and `compare_from` of a node
-    /// may be stored.
-    pub(super) is_at_level_3: bool,
     /// Whether to compare a node's full topology with the stored one even if the node reports the current topology
     /// version.
     pub(super) compares: bool,

@@ -151,8 +151,6 @@ impl<'a> Aftermath<'a> {
             observation: &observation,
             health: &self.health,
             options,
-            is_upgraded: true,
-            is_at_level_3: true,
             compares: false,
             differing: &[],
         });

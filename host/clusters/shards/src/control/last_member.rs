@@ -33,9 +33,8 @@ pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
 pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
     // Portolan restricts database nodes, for example by blocking their writes. Only the last member to shut down lifts
-    // those restrictions. Skip this if the group's feature level is below 4: members of older releases cannot be asked
-    // whether they will keep running.
-    if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
+    // those restrictions.
+    if cluster_refs.is_empty() || !is_last(member).await {
         return;
     }
     let lifted = stream::iter(cluster_refs)

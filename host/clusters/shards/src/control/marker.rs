@@ -39,7 +39,7 @@ impl Marker {
         health: &ProbeHistory,
         files: &mut FileTracker,
     ) -> Option<()> {
-        let shard = markable(cluster, seen).filter(|_| nodes.store.is_at_level_5())?;
+        let shard = markable(cluster, seen)?;
         let (master, seen) = shard.master()?;
         if self.task.is_some() {
             drop(self.task.take_if(|it| it.is_finished())?);
@@ -63,7 +63,7 @@ impl Marker {
         let (cluster, master) = (cluster.clone(), master.clone());
         self.task = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let Some(mark) = change else {
-                // The replica set is older than feature level 5. The next round tries again if this fails.
+                // The replica set was stored without a tag. The next round tries again if this fails.
                 let tagged = nodes.store.update(&cluster_ref, |cluster| {
                     cluster.tag = cluster.tag.or(Some(SetTag::of(&master.id)));
                     Ok(vec![])

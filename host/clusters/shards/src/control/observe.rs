@@ -53,8 +53,6 @@ pub(super) struct RoundProbes {
     pub(super) moving: Vec<Job>,
     pub(super) holds: HoldState,
     pub(super) sentinels: SentinelVerdict,
-    /// Whether all members would recognise a server in quarantine.
-    pub(super) may_quarantine: bool,
     /// Whether the cluster's stored state did not change while the nodes were probed. If it changed, nodes may have a
     /// newer topology than their probes show.
     pub(super) is_settled: bool,
@@ -195,9 +193,7 @@ impl Observer<'_> {
         if let Some(probe) = restarted.filter(|_| is_new) {
             Box::pin(self.examine_restart(shard, &mut evidence)).await;
             match Box::pin(self.nodes.is_restored(self.cluster, master, probe)).await {
-                Ok(is_restored) => {
-                    evidence.is_restored = is_restored && self.nodes.store.is_at_level_5()
-                }
+                Ok(is_restored) => evidence.is_restored = is_restored,
                 Err(_) => evidence.is_comparison_due = true,
             }
         }

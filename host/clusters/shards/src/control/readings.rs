@@ -45,10 +45,10 @@ pub(crate) struct Readings {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lineages: BTreeMap<NodeId, Lineage>,
     /// The identifiers of each shard's data, by shard id and oldest first: replication ids, or digests of Kvrocks log
-    /// entries. Stored from feature level 4.
+    /// entries.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     histories: BTreeMap<u64, Vec<String>>,
-    /// What the files of each master, and of each node of a replica set, are known to hold. Stored from feature level 5.
+    /// What the files of each master, and of each node of a replica set, are known to hold.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) files: BTreeMap<NodeId, Files>,
     /// A sample of keys that release 0.4.0 stores. It is not used, and goes with the next write.
@@ -244,18 +244,15 @@ impl StoredReadings {
         files: &FileTracker,
     ) {
         let (store, cluster) = (&nodes.store, &stored.document);
-        if store.is_at_level_4() {
-            self.note_histories(nodes, cluster, health).await;
-        }
+        self.note_histories(nodes, cluster, health).await;
         let mut readings = Readings { histories: self.histories.clone(), ..Readings::default() };
-        for (_, node) in cluster.nodes().filter(|_| store.is_at_level_5()) {
+        for (_, node) in cluster.nodes() {
             let may_be_demoted = !cluster.uses_gossip() && !node.has_synced;
             let is_judged =
                 node.role == Role::Master || !cluster.mode.is_sharded() || may_be_demoted;
             let known = files.files(&node.id).filter(|_| is_judged);
             readings.files.extend(known.map(|it| (node.id.clone(), it.clone())));
         }
-        let is_upgraded = store.is_upgraded();
         // Keep storing a replaced Redis or Valkey master's process id and sequence number until it is seen as a
         // replica. Any leader can then detect its restart by a changed process id.
         let awaits_demotion = |node: &Node| {
@@ -269,14 +266,8 @@ impl StoredReadings {
             };
             let id = || master.id.clone();
             readings.masters.insert(id(), reading.sequence);
-            if is_upgraded {
-                readings.processes.extend(reading.process.map(|it| (id(), it)));
-                let storable = |it: Lineage| Lineage {
-                    base_bytes: it.base_bytes.filter(|_| store.is_at_level_4()),
-                    ..it
-                };
-                readings.lineages.extend(reading.lineage.map(|it| (id(), storable(it))));
-            }
+            readings.processes.extend(reading.process.map(|it| (id(), it)));
+            readings.lineages.extend(reading.lineage.map(|it| (id(), it)));
         }
         let age = self.at.map_or(Duration::MAX, |at| at.elapsed());
         if !readings.are_due(&self.readings, age) {

@@ -257,8 +257,6 @@ impl<'a> Rounds<'a> {
             observation: &observation,
             health: &self.health,
             options,
-            is_upgraded: self.store.is_upgraded(),
-            is_at_level_3: self.store.group.supports(portolan_consensus::Feature::Evidence),
             // The leader's first probe round compares each node's full topology with the stored one, to find changes
             // that the previous leader left unfinished. Later comparisons are staggered across clusters.
             compares: self.count == 1
@@ -477,7 +475,6 @@ impl<'a> Rounds<'a> {
             evidence,
             moving,
             holds,
-            may_quarantine: self.store.is_at_level_5(),
             is_settled: stored.modified == probed.modified,
         };
         Ok(Some((stored, observation)))

@@ -52,8 +52,8 @@ impl SentinelWatch {
         cluster: &Cluster,
         seen: &[ProbeResult],
     ) -> SentinelVerdict {
-        let is_concerned = !cluster.mode.is_sharded() && nodes.store.is_at_level_4();
-        let Some(subscribed) = subscribed_sentinels(seen).filter(|_| is_concerned) else {
+        let Some(subscribed) = subscribed_sentinels(seen).filter(|_| !cluster.mode.is_sharded())
+        else {
             return SentinelVerdict::default();
         };
         let forked_at = cluster.shards.first().map_or(0, |shard| shard.forks.newest());

@@ -30,7 +30,7 @@ pub enum Risk {
     EmptiedKeys,
 }
 
-/// The terms on which an operator lets slots move. Stored from feature level 5.
+/// The terms on which an operator lets slots move.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Terms {
     /// The risks that the operator accepts.

@@ -78,7 +78,7 @@ impl Sum for Amount {
     }
 }
 
-/// Where a migration stands among its steps. Stored from feature level 5. Below that level, a migration is one step.
+/// Where a migration stands among its steps. A migration that a release before 0.5.0 has begun has none, and moves as one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Steps {

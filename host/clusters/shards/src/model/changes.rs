@@ -346,13 +346,9 @@ impl Cluster {
     }
 
     /// Records that a former master's data may differ from the shard's after the sequence number `shared`. This holds
-    /// whatever the node's current sequence number is. If some members run a release too old to store that, marks the
-    /// node for a resync instead.
-    pub fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
-        self.change_node(id, |node| match is_upgraded {
-            true => node.shared_up_to = Some(shared),
-            false => node.require_resync(),
-        });
+    /// whatever the node's current sequence number is.
+    pub fn doubt_history(&mut self, id: &NodeId, shared: u64) {
+        self.change_node(id, |node| node.shared_up_to = Some(shared));
     }
 
     /// Records that a shard's master must stop accepting writes, so that the replica `to` can take over without losing

@@ -46,7 +46,7 @@ pub struct Node {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
     /// Set if the master restarted while this node did not answer. Their replication logs must then still be compared,
-    /// starting at this sequence number. Stored only once all members support feature level 3.
+    /// starting at this sequence number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compare_from: Option<u64>,
     /// Whether Portolan has told the node not to save its topology to disk, and must still turn saving back on. Saving
@@ -72,11 +72,11 @@ pub struct Node {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<EvacuationMark>,
     /// The id of the server process that was running when an operator added or imported this node. Portolan trusts that
-    /// process to be the real node, not another server at its address. Stored from feature level 4.
+    /// process to be the real node, not another server at its address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted: Option<String>,
     /// The original values of the server settings that Portolan has overwritten, by name. Each is encrypted like the
-    /// node's password, or is `None` if it could not be read. Stored only once all members support feature level 4.
+    /// node's password, or is `None` if it could not be read.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub originals: BTreeMap<String, Option<String>>,
 }

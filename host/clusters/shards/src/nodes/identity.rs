@@ -49,7 +49,7 @@ impl Nodes {
             return as_if_tagged(cluster, node, seen?).await;
         }
         let mut probe = check_id(cluster, node, seen)?;
-        if may_be_in_doubt(cluster, node, &probe) && self.store.is_at_level_4() {
+        if may_be_in_doubt(cluster, node, &probe) {
             Box::pin(self.check_provenance(cluster, node, &probe)).await?;
         }
         self.known_processes.remember(&node.id, &probe);

@@ -42,7 +42,7 @@ impl Nodes {
         cluster: &Cluster,
         node: &Node,
     ) -> Result<(), ShardsError> {
-        if node.unrecorded_settings(cluster).is_empty() || !self.store.is_at_level_4() {
+        if node.unrecorded_settings(cluster).is_empty() {
             return Ok(());
         }
         let _turn = self.recording.lock().await;
@@ -84,7 +84,7 @@ impl Nodes {
         source: &Node,
     ) -> Result<(), ShardsError> {
         let (name, value) = MIGRATE_TYPE;
-        if source.originals.contains_key(name) || !self.store.is_at_level_4() {
+        if source.originals.contains_key(name) {
             return Ok(());
         }
         let sealed = self.secrets.seal_in(&original_context(&source.id, name), value)?;

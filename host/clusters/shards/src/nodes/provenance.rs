@@ -152,9 +152,7 @@ impl Nodes {
         let doubt = match (identity, probe.is_quarantined) {
             (Identity::Ours, true) => Doubt::RestoredAndReadOnly,
             (Identity::Ours, false) => {
-                let is_judged =
-                    is_to_be_demoted(cluster, node, probe) && self.store.is_at_level_5();
-                if !is_judged || !candidate.is_restored().await? {
+                if !is_to_be_demoted(cluster, node, probe) || !candidate.is_restored().await? {
                     return Ok(());
                 }
                 Doubt::Restored

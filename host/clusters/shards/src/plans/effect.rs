@@ -32,7 +32,7 @@ pub struct PlanFigure {
 /// The total of each shard, for the metrics that all shards have.
 type Totals = BTreeMap<Metric, Vec<f64>>;
 
-/// The measured side of a plan. Stored from feature level 5.
+/// The measured side of a plan.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Effect {

@@ -16,7 +16,7 @@ pub(crate) const KEPT_SNAPSHOTS: u64 = 3;
 /// The most JSON that a stored snapshot is unpacked to.
 const MOST_BYTES: u64 = 64 << 20;
 
-/// The snapshot that a plan was made from. Stored from feature level 5.
+/// The snapshot that a plan was made from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SavedSnapshot {
     pub(crate) plan: u64,

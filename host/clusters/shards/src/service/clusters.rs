@@ -152,7 +152,7 @@ impl Provisioner {
         let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
         if !mode.is_sharded() {
             let first = &cluster.shards[0].nodes[0];
-            cluster.tag = self.store.is_at_level_5().then(|| SetTag::of(&first.id));
+            cluster.tag = Some(SetTag::of(&first.id));
             // Keep readers away from the future replicas: until they get the topology, each is a standalone master.
             for replica in &mut cluster.shards[0].nodes[1..] {
                 replica.outage = Some(Outage::Behind);
@@ -273,9 +273,6 @@ impl Provisioner {
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
     ) -> Result<(), ShardsError> {
-        if cluster.needs_upgrade() {
-            self.store.check_upgraded()?;
-        }
         let prepare = || self.creation(cluster_ref, cluster);
         if !cluster.mode.is_sharded() {
             // Validate the transaction first without committing it, so that a request that is refused changes no

@@ -19,12 +19,6 @@ impl Configurator {
     ) -> Result<(), ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         let (_, node) = cluster.find_node(node)?;
-        if !self.store.is_at_level_4() {
-            // Some members still run an older release, so do not store the operator's approval of this server. It is
-            // not needed: those members accept any server at the node's address, whatever its data.
-            let probe = self.nodes.probe(&cluster, node).await;
-            return probe.map(drop).map_err(ShardsError::node(&node.addr));
-        }
         let process = self.vouched(&cluster, node).await?.process;
         let noted = self.note(namespace, name, |cluster| {
             cluster.change_node(&node.id, |node| node.adopted.clone_from(&process));
@@ -46,7 +40,6 @@ impl Configurator {
         node: &str,
     ) -> Result<PushReport, ShardsError> {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
-        self.store.check_upgraded()?;
         let cluster = &stored.document;
         let (index, node) = cluster.find_node(node)?;
         if let Some(rival) = cluster.rival() {
@@ -70,12 +63,9 @@ impl Configurator {
                 id = job.id
             )));
         }
-        let is_stored = self.store.is_at_level_4();
         let after = self.store.update(&cluster_ref, |cluster| {
             cluster.check_managed()?;
-            cluster.change_node(&node.id, |it| {
-                it.adopted = probe.process.clone().filter(|_| is_stored)
-            });
+            cluster.change_node(&node.id, |it| it.adopted.clone_from(&probe.process));
             let_win(cluster, node, probe.sequence)
         });
         let after = after.await?;

@@ -392,11 +392,11 @@ impl Failover<'_> {
                 cluster.change_node(&self.master.id, |it| it.adopted.clone_from(&process));
             }
             if was_restarted || taken.is_some() {
-                cluster.doubt_history(&self.master.id, 0, store.is_upgraded());
-            } else if cluster.uses_gossip() && store.is_upgraded() {
+                cluster.doubt_history(&self.master.id, 0);
+            } else if cluster.uses_gossip() {
                 // The old master may be alive and still accepting writes, so record that its data may diverge after the
                 // promoted replica's sequence number.
-                cluster.doubt_history(&self.master.id, sequence, true);
+                cluster.doubt_history(&self.master.id, sequence);
             }
             let mut events = self.promote(cluster, sequence, Some(had))?;
             events.extend(taken.clone().filter(|_| was_restarted));

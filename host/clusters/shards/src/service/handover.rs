@@ -21,32 +21,16 @@ impl Failover<'_> {
         let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.failovers.nodes;
         self.await_new_owners().await?;
-        let mut can_fence = self.failovers.store.is_upgraded();
         let door = nodes.door(self.cluster);
-        let paused = match self.cluster.mode {
-            ClusterMode::Sharded => {
-                door.pause(master, request.pause_timeout()).await.map(|()| true)
-            }
+        let (is_paused, can_fence) = match self.cluster.mode {
+            ClusterMode::Sharded => match door.pause(master, request.pause_timeout()).await {
+                Ok(()) => (true, true),
+                Err(NodeError::Unsupported(_)) => (false, true),
+                Err(error) => return Err(ShardsError::node(&master.addr)(error)),
+            },
             // In a replica set, send no pause command here. A later step blocks the master's writes instead. That block
             // must outlast this request, in case the command that demotes the master gets lost.
-            ClusterMode::ReplicaSet => {
-                can_fence = self.prepare_fence().await?;
-                Ok(false)
-            }
-        };
-        let is_paused = match paused {
-            Ok(is_paused) => is_paused,
-            Err(NodeError::Unsupported(_)) if can_fence || request.force => false,
-            Err(NodeError::Unsupported(reason)) => {
-                return Err(ShardsError::Conflict(message!(
-                    "cluster-portolan-fences-such-master-once",
-                    "{addr} {reason}; Portolan fences such a master once all members are upgraded; with `--force` \
-                     (`\"force\": true`), writes that it acknowledges while {replica_addr} takes over can be lost",
-                    addr = master.addr,
-                    replica_addr = replica.addr
-                )));
-            }
-            Err(error) => return Err(ShardsError::node(&master.addr)(error)),
+            ClusterMode::ReplicaSet => (false, self.prepare_fence().await?),
         };
         let switched = async {
             let after = match can_fence {

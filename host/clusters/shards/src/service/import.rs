@@ -55,7 +55,7 @@ impl Provisioner {
             let seen = self.nodes.probe_all(&cluster).await;
             // If several Sentinels watch the imported cluster, assume that they have a quorum, as they usually do.
             // The leader checks this shortly afterwards.
-            let are_several = self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
+            let are_several = subscribed_sentinels(&seen) > Some(1);
             let sentinels = sentinels_warning(are_several, &seen);
             report = PushReport {
                 warnings: sentinels.into_iter().chain(report.warnings).collect(),
@@ -90,7 +90,6 @@ impl Provisioner {
         name: &str,
         request: &ImportRequest,
     ) -> Result<(Cluster, PushReport), ShardsError> {
-        self.check_mode(request.mode)?;
         let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
         let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
         let mut seeds = from.nodes.clone();

@@ -145,9 +145,7 @@ impl Inspector {
             addr,
             created_at: super::clusters::now(),
             sequence: probe.sequence,
-            process: probe.process.clone().filter(|_| {
-                self.store.is_at_level_4() && probe.cluster_state != ClusterState::Gossip
-            }),
+            process: probe.process.clone().filter(|_| probe.cluster_state != ClusterState::Gossip),
             placement: Placement::default(),
         })
     }

@@ -34,7 +34,6 @@ impl Failovers {
         force: bool,
     ) -> Result<(), ShardsError> {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
-        self.store.check_upgraded()?;
         let (index, node) = stored.document.find_node(node)?;
         if node.role == Role::Master {
             let request =

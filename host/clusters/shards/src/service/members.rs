@@ -250,9 +250,6 @@ impl Provisioner {
             let before = stored.document;
             let mut after = before.clone();
             change(&mut after)?;
-            if after.needs_upgrade() {
-                self.store.check_upgraded()?;
-            }
             // Validate the changed cluster, because another request may have added the same node since this request
             // checked it.
             after.check().map_err(|error| ShardsError::Conflict(error.to_message()))?;

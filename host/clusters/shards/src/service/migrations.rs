@@ -57,16 +57,7 @@ impl Migrator {
         request: MigrationRequest,
     ) -> Result<QueuedMigrations, ShardsError> {
         let MigrationRequest { target, slot_only, force, ref terms } = request;
-        self.store.check_terms(terms)?;
-        if force && !self.store.is_upgraded() {
-            return Err(ShardsError::invalid(
-                "force",
-                message!(
-                    "cluster-needs-all-members-upgraded",
-                    "this needs all members to be upgraded"
-                ),
-            ));
-        }
+        terms.check()?;
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let cluster = &stored.document;
         match slot_only {
@@ -99,7 +90,7 @@ impl Migrator {
                 Assessor::new(&self.nodes, cluster, &queue, terms, (MEASURE, measured.len())).await;
             for part in measured {
                 let size = assessor.whole(part, target).await.map_err(ShardsError::Conflict)?;
-                sizes.extend(size.filter(|_| self.store.has_steps()).map(|size| (part, size)));
+                sizes.extend(size.map(|size| (part, size)));
             }
             warnings = assessor.warnings();
         }

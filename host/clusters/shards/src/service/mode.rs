@@ -1,12 +1,11 @@
 //! Switches a cluster from watch-only to managed, and back.
 
 use futures_util::future::join_all;
-use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
 use portolan_engine::{
     ClusterState, EngineKind, MARK_LIBRARY, Role, check_identity, replaced_settings,
 };
-use portolan_types::mode::{Mode, needs_upgrade};
+use portolan_types::mode::Mode;
 use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -65,7 +64,6 @@ impl Provisioner {
         mode: Mode,
     ) -> Result<Option<PushReport>, ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
-        self.check_mode(mode)?;
         match mode {
             _ if mode == Mode::of(stored.document.is_watched) => {
                 let confirmed = self.store.update(&cluster_ref, |cluster| {
@@ -76,14 +74,6 @@ impl Provisioner {
             }
             Mode::Manage => Box::pin(self.take_over(&cluster_ref, stored.document)).await.map(Some),
             Mode::Watch => Box::pin(self.step_back(&cluster_ref)).await.map(Some),
-        }
-    }
-
-    /// Fails for watch-only mode unless every member runs a release that supports it.
-    pub fn check_mode(&self, mode: Mode) -> Result<(), ShardsError> {
-        match mode == Mode::Manage || self.store.group.supports(Feature::Watching) {
-            true => Ok(()),
-            false => Err(ShardsError::Conflict(needs_upgrade())),
         }
     }
 

@@ -26,7 +26,7 @@ impl Balancer {
         id: u64,
         max_bytes_per_s: Option<u64>,
     ) -> Result<PlanView, ShardsError> {
-        self.store.check_terms(&Terms { max_bytes_per_s, ..Terms::default() })?;
+        Terms { max_bytes_per_s, ..Terms::default() }.check()?;
         until_settled(|| async {
             let mut inputs = self.inputs(namespace, name).await?;
             let cluster_ref = inputs.cluster_ref.clone();
@@ -76,7 +76,7 @@ impl Balancer {
             }
             let id = inputs.queue.add(planned.slots, planned.to_shard, false);
             planned.migration = Some(id);
-            if let Some(job) = inputs.queue.get_mut(id).filter(|_| self.store.has_steps()) {
+            if let Some(job) = inputs.queue.get_mut(id) {
                 (job.plan, job.size, job.terms) =
                     (Some(plan.id), planned.size(), plan.terms.clone());
                 job.steps.schedule = plan.is_scheduled.then_some(Scheduled::WithinHours);
@@ -121,7 +121,7 @@ impl Balancer {
         action: JobAction,
         max_bytes_per_s: Option<u64>,
     ) -> Result<PlanView, ShardsError> {
-        self.store.check_terms(&Terms { max_bytes_per_s, ..Terms::default() })?;
+        Terms { max_bytes_per_s, ..Terms::default() }.check()?;
         until_settled(|| async {
             let (cluster_ref, stored) = self.store.find(namespace, name).await?;
             let cluster = &stored.document;

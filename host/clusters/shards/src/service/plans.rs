@@ -100,7 +100,7 @@ impl Balancer {
     ) -> Result<Measured, ShardsError> {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         stored.document.check_migrates()?;
-        self.store.check_terms(&request.terms)?;
+        request.terms.check()?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
         valid.await.map_err(policy_error)?;
@@ -177,7 +177,6 @@ impl Balancer {
             request.budget,
         );
         let proposed = proposed.await.map_err(policy_error)?;
-        self.store.check_steps_if(!proposed.node_changes.is_empty())?;
         let evens_out = proposed.evens_out.map(Metric::from);
         let mut plan = Plan::of(request, proposed, &inputs.checks(shown.limits.cool_down_ms));
         self.assess(&mut plan, &measured).await;
@@ -192,10 +191,8 @@ impl Balancer {
         }
         plan.warnings.extend(measured.load.gaps().filter(|_| measured.purpose.has_slots()));
         plan.warnings.extend(measured.load.hint().filter(|_| evens_out == Some(Metric::Ops)));
-        let stored =
-            if self.store.has_steps() { plan.clone() } else { plan.clone().below_level_5() };
-        plan.id = self.add_plan(inputs, stored).await?.id;
-        if self.store.has_steps() && (plan.has_work() || !plan.is_scheduled) {
+        plan.id = self.add_plan(inputs, plan.clone()).await?.id;
+        if plan.has_work() || !plan.is_scheduled {
             self.save_snapshot(inputs, plan.id, shown).await;
         }
         if apply && plan.has_work() {
@@ -324,7 +321,7 @@ impl Balancer {
         if let Some(automatic) = &automatic {
             self.store.find(namespace, name).await?.1.document.check_migrates()?;
             automatic.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
-            self.store.check_terms(&automatic.terms())?;
+            automatic.terms().check()?;
             let binding = format!("{namespace}/{name}");
             let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;

@@ -50,7 +50,7 @@ pub struct SentinelSource {
 impl SentinelSource {
     /// The Sentinel credentials to store. `None` if the Sentinel needs no password.
     pub(super) fn login(&self, nodes: &Nodes) -> Result<Option<SentinelLogin>, ShardsError> {
-        if self.password.is_empty() || !nodes.store.is_at_level_4() {
+        if self.password.is_empty() {
             return Ok(None);
         }
         Ok(Some(SentinelLogin {
@@ -241,7 +241,6 @@ impl Inspector {
             shard.nodes.push(Node::new(self.new_node(from, id, addr, &probe)?, probe.role));
         }
         let tag = configured.or(shard.master().map(|it| SetTag::of(&it.id)));
-        let tag = tag.filter(|_| self.store.is_at_level_5());
         Ok((
             Cluster { mode: ClusterMode::ReplicaSet, tag, ..Cluster::of(kind, 1, vec![shard]) },
             unreached,

@@ -26,8 +26,7 @@ pub struct InstanceReport {
     pub is_announced: bool,
     /// Whether the node cannot store writes, as with a `MISCONF` error.
     pub has_storage_error: bool,
-    /// Whether the node says that it is a replica. Releases up to 0.4.0 do not send it.
-    #[serde(default)]
+    /// Whether the node says that it is a replica.
     pub is_replica: bool,
 }
 

@@ -1,6 +1,5 @@
 //! The operator's settings for a cluster and its shards. They are not sent to the nodes.
 
-use portolan_consensus::Feature;
 use portolan_engine::{EngineKind, NodeError};
 use portolan_types::message;
 
@@ -41,7 +40,6 @@ impl Configurator {
         settings: ClusterSettings,
     ) -> Result<ShardsOptions, ShardsError> {
         settings.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
-        self.store.check_steps_if(settings.accept_evictions)?;
         let effective = self.nodes.options.with(&settings);
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let Cluster { engine, mode, settings: former, .. } = stored.document;
@@ -56,20 +54,6 @@ impl Configurator {
                 "mark_data",
                 message!("cluster-only-replica-sets", "this is only for replica sets"),
             ));
-        }
-        if settings.mark_data.is_some() && !self.store.is_at_level_5() {
-            return Err(ShardsError::Conflict(message!(
-                "cluster-mark-data-needs-all-members",
-                "`mark_data` needs all members to be upgraded"
-            )));
-        }
-        if !settings.accepted_differences.is_empty()
-            && !self.store.group.supports(Feature::Evidence)
-        {
-            return Err(ShardsError::Conflict(message!(
-                "cluster-accepted-differences-needs-all-members",
-                "`accepted_differences` needs all members to be upgraded"
-            )));
         }
         if settings.sentinel_name != former.sentinel_name {
             if mode.is_sharded() {

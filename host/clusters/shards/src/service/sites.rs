@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
 use portolan_engine::{NodeError, NodeId, Role, Severity};
 use portolan_types::message;
@@ -86,7 +85,6 @@ impl<'a> ClusterAtSites<'a> {
         stop: &CancellationToken,
         report: &mut HandoverReport,
     ) -> Result<(), ShardsError> {
-        self.check_upgraded()?;
         let cluster = self.failovers.store.cluster(self.cluster_ref).await?.document;
         if cluster.is_watched {
             if let Relocation::Return(site) = relocation {
@@ -158,7 +156,6 @@ impl<'a> ClusterAtSites<'a> {
 
     /// Stores the sites that failovers prefer, the best first.
     pub async fn prefer(self, sites: &[String]) -> Result<(), ShardsError> {
-        self.check_upgraded()?;
         let stored = self.failovers.store.update(self.cluster_ref, |cluster| {
             cluster.preferred_sites = sites.to_vec();
             Ok(vec![])
@@ -217,16 +214,6 @@ impl<'a> ClusterAtSites<'a> {
             nodes.door(cluster).test_write(master, *slots).await
         };
         tested.await.map_err(ShardsError::node(&master.addr))
-    }
-
-    fn check_upgraded(self) -> Result<(), ShardsError> {
-        match self.failovers.store.group.supports(Feature::Evacuations) {
-            true => Ok(()),
-            false => Err(ShardsError::Conflict(message!(
-                "cluster-moving-masters-between-sites-needs",
-                "moving masters between sites needs all members to be upgraded"
-            ))),
-        }
     }
 
     fn last_answers(self, cluster: &Cluster) -> Option<Arc<NodeAnswers>> {

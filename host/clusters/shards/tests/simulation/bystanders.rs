@@ -3,7 +3,6 @@
 //! random order, and ends with the checks of the `end` module.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_engine::twin::TwinSettings;
@@ -33,10 +32,9 @@ const LEAD: u64 = 100;
 /// A deliberately planted defect that the simulation's checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// Portolan mistakes a foreign server at a node's address for that node. The test provokes this by running the
-    /// group at the feature level of release 0.3.0, which had this defect.
+    /// Portolan mistakes a foreign server at a node's address for that node. The test adopts the server.
     TrustsServersWithoutId,
-    /// Portolan fails over too early, as release 0.3.0 did. The test sets `failover_after` explicitly, which disables
+    /// Portolan fails over too early. The test sets `failover_after` explicitly, which disables
     /// the minimum wait for a stalled master.
     Impatient,
     /// Portolan forces its own topology on the nodes, overwriting the one that a rival controller has set.
@@ -101,8 +99,6 @@ impl Driver {
         let (shards, per_shard) =
             (self.random.random_range(1..=3), self.random.random_range(2..=3));
         let nodes = Vec::from_iter((0..shards * per_shard).map(|_| self.start()));
-        let trusts = self.defect == Some(Defect::TrustsServersWithoutId);
-        stage.history.lacks_identity.store(trusts, Ordering::Relaxed);
         stage.create(EngineKind::Kvrocks, &nodes, per_shard).await;
         if self.defect == Some(Defect::Impatient) {
             let settings =
@@ -194,6 +190,10 @@ impl Driver {
             before.0.len(),
             before.1
         ));
+        if self.defect == Some(Defect::TrustsServersWithoutId) {
+            // A stranger that has an id of its own cannot be adopted.
+            let _ = stage.shards.configurator.adopt_node(NAMESPACE, CLUSTER, node.as_str()).await;
+        }
         sleep(self.up_to_ms(12_000)).await;
         let is_untouched = state() == before;
         trace.note(format!("{node} is back"));

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use portolan_consensus::documents::DocumentError;
-use portolan_consensus::{ClusterKey, Consistency, Error, Feature, Key, Op, Record, Revision, Txn};
+use portolan_consensus::{ClusterKey, Consistency, Error, Key, Op, Record, Revision, Txn};
 use portolan_engine::{Engines, NodeId};
 use portolan_shards::{
     ClusterRef, Controller, DownVotes, Event, EventKind, Group, NoPolicies, Shards, ShardsOptions,
@@ -33,9 +33,6 @@ pub(crate) trait Surroundings: Send + Sync {
     fn lacks_voter(&self) -> bool {
         false
     }
-
-    /// Whether the simulated group has a feature, as in [`Group::supports`].
-    fn supports(&self, feature: Feature) -> bool;
 }
 
 pub(crate) struct MemoryGroup {
@@ -175,10 +172,6 @@ impl Group for MemoryGroup {
 
     fn key(&self) -> Option<ClusterKey> {
         Some(self.key.clone())
-    }
-
-    fn supports(&self, feature: Feature) -> bool {
-        self.surroundings.supports(feature)
     }
 
     fn now_ms(&self) -> u64 {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_consensus::documents::{Document, decode};
-use portolan_consensus::{Feature, Op, Txn};
+use portolan_consensus::{Op, Txn};
 use portolan_engine::NodeAddr;
 use portolan_engine::twin::Twin;
 use portolan_shards::{Cluster, EventKind, Job};
@@ -83,9 +83,6 @@ pub(crate) struct History {
     pub(crate) changed: Notify,
     /// Whether to plant a defect for the simulation to find: the events that report lost writes are dropped.
     pub(crate) hides_losses: AtomicBool,
-    /// Whether to plant a defect: the group runs at the feature level of release 0.3.0, which does not verify the
-    /// identity of servers.
-    pub(crate) lacks_identity: AtomicBool,
     /// Whether one of the three voting Raft members of the simulation is gone.
     pub(crate) lacks_voter: AtomicBool,
     cluster: Mutex<Option<Arc<Cluster>>>,
@@ -102,7 +99,6 @@ impl History {
             events: Mutex::default(),
             changed: Notify::new(),
             hides_losses: AtomicBool::new(false),
-            lacks_identity: AtomicBool::new(false),
             lacks_voter: AtomicBool::new(false),
             cluster: Mutex::default(),
             jobs: Mutex::default(),
@@ -224,11 +220,6 @@ impl Surroundings for History {
 
     fn lacks_voter(&self) -> bool {
         self.lacks_voter.load(Ordering::Relaxed)
-    }
-
-    fn supports(&self, feature: Feature) -> bool {
-        ![Feature::NodeIdentity, Feature::DataProof].contains(&feature)
-            || !self.lacks_identity.load(Ordering::Relaxed)
     }
 }
 

@@ -62,11 +62,10 @@ impl Scenario {
 /// A deliberately planted defect that the simulation's checks must find. None of them needs a hook in the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Defect {
-    /// The group runs at the feature level of release 0.3.0. Like that release, Portolan then mistakes an unrelated
-    /// server at a node's address for that node.
+    /// Portolan mistakes an unrelated server at a node's address for that node. The test adopts the server.
     TrustsUntaggedServers,
     /// Sets `failover_after` to 3 missed probes. That turns off the default extra wait for a stalled master, so
-    /// failovers come as early as in release 0.3.0.
+    /// failovers come too early.
     Impatient,
     /// The simulated servers hide their Sentinel connections, so Portolan does not notice that Sentinels run the
     /// failovers.

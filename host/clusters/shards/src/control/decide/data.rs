@@ -131,7 +131,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 );
                 let had = before(&node.id).unwrap_or(0);
                 let loss = Loss::new(had, cluster.engine.unit_of_lag(), reason);
-                restart::record(inputs, shard.index, loss, plan);
+                restart::record(shard.index, loss, plan);
             }
         }
         if node.needs_resync && matches!(finding, DataFinding::Fresh | DataFinding::Copied) {

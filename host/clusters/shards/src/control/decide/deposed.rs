@@ -25,8 +25,8 @@ pub(super) fn expect(
         return;
     };
     let has_ended = inputs.evidence(shard).has_ended || matches!(seen, Err(NodeError::Stranger(_)));
-    if inputs.cluster.uses_gossip() && inputs.is_upgraded && !has_ended {
-        plan.cluster.doubt_history(&master.id, shared, true);
+    if inputs.cluster.uses_gossip() && !has_ended {
+        plan.cluster.doubt_history(&master.id, shared);
     }
 }
 

@@ -176,7 +176,7 @@ fn replace_absent(
         ));
     }
     let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
-    let may_get_more = inputs.is_at_level_3 && probe.is_linked && probe.lineage.is_some();
+    let may_get_more = probe.is_linked && probe.lineage.is_some();
     let shortfall = lost.take_if(|_| may_get_more).and(had);
     if shortfall.is_some() {
         given_up = message!(
@@ -282,7 +282,7 @@ fn replace_refusing(
         "which refuses writes: {reason}",
         reason = error.reason
     );
-    if !uses_gossip && inputs.is_upgraded {
+    if !uses_gossip {
         plan.cluster.begin_handover(shard.index, &replica.id, CATCH_UP_MS, reason);
         plan.is_urgent = true;
         return Ok(());

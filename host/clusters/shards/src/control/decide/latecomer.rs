@@ -24,7 +24,7 @@ pub(super) fn expect(
     plan: &mut RoundPlan,
 ) {
     let comparisons = &inputs.evidence(shard).comparisons;
-    for (node, _) in shard.replicas().filter(|_| inputs.is_at_level_3) {
+    for (node, _) in shard.replicas() {
         if !comparisons.contains_key(&node.id) {
             let from = node.compare_from.map_or(known, |from| from.min(known));
             plan.cluster.change_node(&node.id, |node| node.compare_from = Some(from));
@@ -34,7 +34,7 @@ pub(super) fn expect(
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(probe))) = shard.master() else {
-        return expect_former_masters(inputs, shard, plan);
+        return expect_former_masters(shard, plan);
     };
     if !inputs.health.is_trusted(&master.id, probe) {
         return;
@@ -70,18 +70,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 node_addr = node.addr
             );
             let loss = Loss::new(*missing, DataUnit::Writes, reason);
-            restart::record(inputs, shard.index, loss, plan);
+            restart::record(shard.index, loss, plan);
         }
     }
 }
 
 /// Handles former masters that are demoted while the new master does not answer. Schedules a later comparison of their
 /// replication logs with the new master's. Sequence numbers alone do not show whether two logs hold different writes.
-fn expect_former_masters(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    for (node, seen) in shard
-        .replicas()
-        .filter(|(it, _)| inputs.is_at_level_3 && !it.has_synced && it.synced_at > 0)
-    {
+fn expect_former_masters(shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    for (node, seen) in shard.replicas().filter(|(it, _)| !it.has_synced && it.synced_at > 0) {
         if let Ok(probe) = seen
             && probe.role == Role::Master
             && probe.lineage.is_none()

@@ -11,7 +11,7 @@ use crate::probed::{ProbeResult, ProbedShard};
 const APART: u32 = 2;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    if !inputs.is_upgraded || !inputs.observation.is_settled {
+    if !inputs.observation.is_settled {
         return;
     }
     let planned = &mut plan.cluster.shards[shard.index].nodes;

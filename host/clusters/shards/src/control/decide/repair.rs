@@ -166,7 +166,7 @@ impl Patient<'_> {
         let is_second = (doubt == Doubt::Restored || !self.shard.cluster.mode.is_sharded())
             && self.shard.shard.announced_master().is_some_and(|it| it.id != self.node.id)
             && self.node.role == Role::Slave;
-        (is_second && self.inputs.observation.may_quarantine).then_some(Repair::Quarantine(doubt))
+        is_second.then_some(Repair::Quarantine(doubt))
     }
 
     /// The next repair command to send to the node, if any. `care` limits which commands are allowed in the node's

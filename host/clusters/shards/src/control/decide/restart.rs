@@ -128,7 +128,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 addr = keeper.addr
             );
             let refusal = message!("cluster-that-replica-is-down", "that replica is down");
-            replace::refuse(inputs, shard, (keeper, amount), &what, &refusal, plan);
+            replace::refuse(shard, (keeper, amount), &what, &refusal, plan);
         }
         Verdict::Lost((count, unit)) => {
             restart.trust(plan);
@@ -138,7 +138,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 plan.events.push(writes_lost(shard.index, &loss.amount(), &loss.reason));
                 plan.cluster.shards[shard.index].loss = None;
             } else {
-                record(inputs, shard.index, loss, plan);
+                record(shard.index, loss, plan);
             }
         }
         Verdict::Whole => {
@@ -273,7 +273,7 @@ impl<'a> Restart<'a> {
                 && matches!(seen, Err(NodeError::Unreachable(_)))
                 && (self.probe.lineage.is_some() || is_held(node) && !node.needs_resync)
         });
-        found.filter(|_| self.inputs.is_upgraded).map(|(node, _)| node)
+        found.map(|(node, _)| node)
     }
 
     /// Accepts the restarted master's data as the shard's data. Kvrocks replicas whose data may differ from the
@@ -340,11 +340,9 @@ impl<'a> Restart<'a> {
 }
 
 /// Reports a data loss that no failover can undo. The loss is listed as an open problem until an operator accepts it.
-pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &mut RoundPlan) {
+pub(super) fn record(index: usize, loss: Loss, plan: &mut RoundPlan) {
     plan.events.push(writes_lost(index, &loss.amount(), &loss.reason));
-    if inputs.is_upgraded {
-        plan.cluster.shards[index].loss = Some(loss);
-    }
+    plan.cluster.shards[index].loss = Some(loss);
 }
 
 /// Whether to wait for a replica before checking a restarted master for lost data. The check waits for a replica that

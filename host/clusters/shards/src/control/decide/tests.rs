@@ -92,8 +92,6 @@ impl Leader {
             observation: &observation,
             health: &self.health,
             options: &self.options,
-            is_upgraded: true,
-            is_at_level_3: true,
             compares: false,
             differing: &[],
         });
@@ -234,7 +232,7 @@ fn writes_that_reach_the_successor_before_its_takeover_are_not_lost() {
         cluster.engine = EngineKind::Redis;
         let [old, new] = [0, 1].map(|it| cluster.shards[0].nodes[it].id.clone());
         cluster.promote(0, &new, Some(100)).unwrap();
-        cluster.doubt_history(&old, 100, true);
+        cluster.doubt_history(&old, 100);
         let mut leader = Leader::new(cluster);
         let former = node(Role::Slave, 9_000, "old", None);
         let mut events =

@@ -1,19 +1,13 @@
 //! Chooses the next step of a migration: the first slots that may move and fit at the target, as measured just now.
 
-use std::time::Duration;
-
 use portolan_engine::{Contents, Depth, Method, NodeError, SlotContents, SlotRange};
 use portolan_types::{Message, ToMessage as _, message};
-use tokio::time::Instant;
 
 use super::Migrator;
 use super::flight::Flight;
 use super::next::{Endpoints, NextStep};
 use crate::migration::{Incoming, Job, ShardFill, step_depth};
 use crate::model::Cluster;
-
-/// How long a migration that moves as one step is measured.
-const MEASURE_WHOLE: Duration = Duration::from_secs(10);
 
 /// Why a slot cannot be part of a step.
 enum Objection {
@@ -47,7 +41,6 @@ impl Migrator<'_> {
         )
         .map_err(at_either)?;
         let depth = match job.steps.current {
-            _ if !self.store.has_steps() => Depth::Until(Instant::now() + MEASURE_WHOLE),
             // The servers report on a migration by its exact slots, so a failed attempt is repeated with the same ones.
             Some(_) => Depth::ALL,
             None => step_depth(&held, job.terms.max_bytes_per_s),
@@ -74,7 +67,6 @@ impl Migrator<'_> {
         let end = filled.get(count).map(|it| it.slot).or(left_from);
         let slots = match end {
             None => Some(transfer.slots),
-            Some(_) if !self.store.has_steps() => None,
             Some(end) => {
                 end.checked_sub(1).and_then(|last| SlotRange::new(transfer.slots.first(), last))
             }

@@ -179,9 +179,7 @@ impl Migrator<'_> {
                     (false, _) => self.find_emptied(cluster, job, &transfer).await,
                     (true, false) => None,
                 };
-                let lost = lost
-                    .filter(|_| self.store.is_upgraded())
-                    .map(|(keys, cause)| LostKeys { shard: to, keys, cause });
+                let lost = lost.map(|(keys, cause)| LostKeys { shard: to, keys, cause });
                 let arrived = self.arrived_with(job, slots);
                 (next, arrived, lost)
             }

@@ -56,10 +56,9 @@ pub(super) struct Start {
     /// migration.
     pub(super) persists: bool,
     /// The target master's node id, process id and sequence number, stored to detect its restart during the
-    /// migration. `None` while some members are too old to store them.
+    /// migration.
     pub(super) receiver: Option<ImportProcess>,
-    /// `None` while some members are too old to store steps.
-    pub(super) step: Option<Step>,
+    pub(super) step: Step,
     pub(super) unconfirmed: Option<Unconfirmed>,
 }
 

@@ -96,13 +96,13 @@ pub(super) fn apply(
                 );
                 add_event(EventKind::MigrationStarted, text);
             }
-            if entry.slots_done == 0 || start.step.is_none() || entry.started_at_ms.is_none() {
+            if entry.slots_done == 0 || entry.started_at_ms.is_none() {
                 entry.started_at_ms = Some(now_ms);
             }
             entry.reason.take_if(|_| entry.attempts == 0);
             (entry.source, entry.was_there, entry.receiver) =
                 (Some(start.source), start.was_there, start.receiver);
-            (entry.steps.current, entry.steps.unconfirmed) = (start.step, start.unconfirmed);
+            (entry.steps.current, entry.steps.unconfirmed) = (Some(start.step), start.unconfirmed);
             entry.enter(JobState::Starting);
         }
         NextStep::Accepted => {

@@ -73,9 +73,9 @@ impl Migrator<'_> {
         let start = Start {
             source: transfer.source_id.clone(),
             was_there,
-            persists: persists && self.store.is_upgraded(),
+            persists,
             receiver: self.receiver(cluster, *to).await,
-            step: self.store.has_steps().then_some(step),
+            step,
             unconfirmed: self.to_confirm(cluster, job, (*from, *to), &flight).await,
         };
         self.flights.lock().begin(job, flight);
@@ -92,7 +92,6 @@ impl Migrator<'_> {
             self.nodes.log_digest(cluster, (master, probe.process), probe.sequence).await.ok()?
         };
         !cluster.uses_gossip()
-            && self.store.is_at_level_4()
             && Readings::load(self.store, self.cluster_ref).await.histories_of(shard.id).is_empty()
             && has_entry.await.is_some()
     }

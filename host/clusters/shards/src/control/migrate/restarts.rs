@@ -149,7 +149,7 @@ impl Migrator<'_> {
         let is_due = |it: &&Node| {
             it.role == Role::Slave && !(it.is_kept_from_elections && job.slots_done > 0)
         };
-        for replica in nodes.filter(is_due).filter(|_| self.store.is_upgraded()) {
+        for replica in nodes.filter(is_due) {
             // Ignore a failure to disable the replica's automatic failover. At worst it is promoted during the
             // migration, and keys that then exist at both shards are reported as conflicts.
             let _ = self.nodes.keep_from_elections(self.cluster_ref, cluster, replica, true).await;
@@ -157,10 +157,9 @@ impl Migrator<'_> {
     }
 
     /// The process id and sequence number of a Kvrocks migration's target master, for detecting its restart later.
-    /// `None` for Redis and Valkey, if the master does not answer, or if some members are too old to store them.
+    /// `None` for Redis and Valkey, or if the master does not answer.
     pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<ImportProcess> {
-        let is_needed = !cluster.uses_gossip() && self.store.is_upgraded();
-        let master = cluster.shards[index].master().filter(|_| is_needed)?;
+        let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
         Some(ImportProcess {
             id: master.id.clone(),

@@ -30,8 +30,7 @@ impl Migrator<'_> {
         flight: &Flight,
     ) -> Option<Unconfirmed> {
         let (shard, keys) = (&cluster.shards[to], flight.size().keys);
-        let is_expected =
-            self.store.has_steps() && !job.force && keys > 0 && !replicas(shard).is_empty();
+        let is_expected = !job.force && keys > 0 && !replicas(shard).is_empty();
         let master = shard.master().filter(|_| is_expected)?;
         let process = self.nodes.probe(cluster, master).await.ok()?.process;
         Some(Unconfirmed {

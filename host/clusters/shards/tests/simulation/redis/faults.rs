@@ -13,11 +13,10 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
-use super::Scenario;
 use super::layout::one_of;
 use super::stage::{RedisStage, WARM_UP, up_to_ms};
 use super::strangers::{EMPTIED, Stranger};
-use super::{audit, clients, recovery};
+use super::{Defect, Scenario, audit, clients, recovery};
 use crate::stage::{CLUSTER, NAMESPACE};
 
 const STEPS: usize = 14;
@@ -200,6 +199,15 @@ impl Driver<'_> {
         self.stranger.iter().for_each(|it| it.move_to(self.stage, Some(ip)));
         self.faults.insert(server, Fault::Displaced(ip));
         self.stage.count("strangers", 1);
+        if self.stage.defect == Some(Defect::TrustsUntaggedServers) {
+            sleep(Duration::from_secs(1)).await;
+            let cluster = self.stage.journal.cluster();
+            for (_, node) in cluster.nodes() {
+                // A server that is down, or has an id of its own, cannot be adopted.
+                let (shards, addr) = (self.stage.shards(), node.addr.as_str());
+                let _ = shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr).await;
+            }
+        }
     }
 
     fn mend(&mut self) {

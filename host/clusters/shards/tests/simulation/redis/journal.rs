@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Feature, Op, Txn};
+use portolan_consensus::{Op, Txn};
 use portolan_shards::{Cluster, EventKind, Job};
 use portolan_types::Message;
 use tokio::time::Instant;
@@ -75,10 +75,5 @@ impl Surroundings for Journal {
                 _ => {}
             }
         }
-    }
-
-    fn supports(&self, feature: Feature) -> bool {
-        ![Feature::NodeIdentity, Feature::DataProof].contains(&feature)
-            || self.defect != Some(Defect::TrustsUntaggedServers)
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn replace(
         inputs.evidence(shard).blockers.get(&best.node.id).cloned()
     };
     if let Some(refusal) = refusal {
-        return refuse(inputs, shard, (best.node, best.missing), &what, &refusal, plan);
+        return refuse(shard, (best.node, best.missing), &what, &refusal, plan);
     }
     let had = master_had(known, best.probe, ahead.iter().map(|it| it.probe));
     let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
@@ -94,7 +94,7 @@ pub(super) fn replace(
         // The old master may have accepted writes since its restart. They are reported as lost later, when the old
         // master is demoted.
         None => {
-            plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
+            plan.cluster.doubt_history(&master.id, best.shared);
             // The old master has restarted, and a replica may have copied writes that it accepted since then. Mark each
             // replica for a full resync, unless its replication was stopped in time to rule that out.
             for (node, seen) in shard.replicas() {
@@ -110,7 +110,6 @@ pub(super) fn replace(
                 } else if let Ok(theirs) = seen
                     && node.id != best.node.id
                     && !is_in_step(theirs)
-                    && inputs.is_at_level_3
                 {
                     plan.cluster.change_node(&node.id, |it| {
                         it.compare_from = it.compare_from.or(Some(theirs.sequence))
@@ -118,10 +117,10 @@ pub(super) fn replace(
                 }
             }
         }
-        Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
+        Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0),
         Some(_) => {
             // Mark the old master's data as diverged, so that it is replaced even though it has accepted new writes.
-            plan.cluster.doubt_history(&master.id, 0, inputs.is_upgraded);
+            plan.cluster.doubt_history(&master.id, 0);
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             plan.uncounted.push((index, master.clone(), writes));
         }
@@ -131,7 +130,6 @@ pub(super) fn replace(
 /// Records that a restarted master has lost data and cannot be replaced. The replica `keeper` still has the data. It
 /// stays disconnected from the master until an operator decides what to do.
 pub(super) fn refuse(
-    inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
     (keeper, (count, unit)): (&Node, Amount),
     what: &Message,
@@ -141,7 +139,7 @@ pub(super) fn refuse(
     let (Some(master), index) = (shard.shard.master(), shard.index) else {
         return;
     };
-    if inputs.is_upgraded && shard.shard.loss.as_ref().is_none_or(|it| it.kept_by.is_none()) {
+    if shard.shard.loss.as_ref().is_none_or(|it| it.kept_by.is_none()) {
         let reason = match count {
             0 => message!(
                 "cluster-master-came-back-cannot-prove",
