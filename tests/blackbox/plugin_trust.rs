@@ -41,10 +41,10 @@ pub(crate) fn changed(plugin: &str, version: &str, change: impl FnOnce(&mut Valu
     manifest["version"] = json!(version);
     change(&mut manifest);
     // The old one has line breaks and spaces, so there is some room.
-    let text = manifest.to_string();
-    let manifest = format!("{text:length$}");
-    assert_eq!(manifest.len(), length, "the manifest is too long");
-    component[at..at + length].copy_from_slice(manifest.as_bytes());
+    let mut manifest = manifest.to_string().into_bytes();
+    assert!(manifest.len() <= length, "the manifest is too long");
+    manifest.resize(length, b' ');
+    component[at..at + length].copy_from_slice(&manifest);
     component
 }
 

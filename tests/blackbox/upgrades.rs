@@ -27,7 +27,7 @@ const DATA: &str = "member.tar.gz";
 /// What is in it, as JSON.
 const CONTENTS: &str = "contents.json";
 /// The most bytes that the fixtures of a release may have.
-const MOST_BYTES: u64 = 700 << 10;
+const MOST_BYTES: u64 = 1 << 20;
 
 /// Rows of the space `system` that are about the member itself, and change whenever it starts.
 const OWN_ROWS: [&str; 2] = ["runs/", "tls/members/"];

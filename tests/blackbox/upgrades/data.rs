@@ -4,6 +4,7 @@
 
 mod clusters;
 mod dns;
+mod plugins;
 mod sites;
 
 use std::path::Path;
@@ -77,6 +78,7 @@ pub(super) async fn leave(archive: &Path) -> IssuedSecrets {
     dns::steer(&mut group).await;
     sites::add_a_resource_and_a_loss(&client).await;
     dns::fail_a_delivery(&client).await;
+    let components = plugins::install(&client).await;
     let settings = json!({"private_networks": ["127.99.0.0/24"], "backup": {"every_ms": 86_400_000, "keep": 2}});
     done(&client, "PUT", "settings", settings).await;
     let kept = grant_access(&client).await;
@@ -98,9 +100,9 @@ pub(super) async fn leave(archive: &Path) -> IssuedSecrets {
     assert_eq!(deleted.status, 200, "{}", deleted.complaint());
     done(&client, "POST", "dns/sites/sh/drain", Value::Null).await;
     member.kill9();
+    plugins::keep_only(member.data(), &components);
     let mut tar = Command::new("tar");
-    // The components of plugins would be most of it, and are no documents.
-    tar.args(["--create", "--gzip", "--exclude=LOCK", "--exclude=plugins", "--file"]);
+    tar.args(["--create", "--gzip", "--exclude=LOCK", "--exclude=plugin-cache", "--file"]);
     tar.arg(archive).arg("--directory").arg(member.data());
     assert!(tar.arg(".").status().expect("run tar").success());
     kept

@@ -11,7 +11,7 @@ use crate::dns::in_sync;
 
 const SH: &str = "127.99.0.1";
 const GZ: &str = "127.99.0.2";
-const NOBODY: &str = "http://127.0.0.1:1";
+pub(super) const NOBODY: &str = "http://127.0.0.1:1";
 
 /// A push replaces all sites, so it comes first. Only a follower takes one.
 pub(super) async fn push_over_the_contract(client: &Client) {
