@@ -16,6 +16,8 @@ pub struct Capacity {
     pub eviction: Eviction,
     /// How many keys the node has evicted since it started.
     pub evicted_keys: u64,
+    /// How many commands of a master or of an atomic migration the node has refused since it started, if it says.
+    pub dropped_commands: Option<u64>,
     /// By how many bytes the replication backlog can still grow. The backlog counts towards `maxmemory`.
     pub backlog_growth: u64,
 }
@@ -68,6 +70,7 @@ impl Capacity {
                 _ => Eviction::Nothing,
             },
             evicted_keys: count("evicted_keys"),
+            dropped_commands: number(info, "unexpected_error_replies"),
             backlog_growth: match count("repl_backlog_active") {
                 0 => 0,
                 _ => count("repl_backlog_size").saturating_sub(count("repl_backlog_histlen")),

@@ -49,6 +49,12 @@ impl Release {
         self.major >= 8
     }
 
+    /// Whether `min-replicas-to-write` applies to the keys of an atomic migration. The server then drops the keys that it
+    /// refuses, and completes the migration (redis/redis#16176).
+    pub(crate) fn drops_refused_imports(self) -> bool {
+        !self.is_valkey && (self.major, self.minor) < (8, 12)
+    }
+
     /// Whether this release can load a full copy from `sender`, or keys that `sender` migrates.
     pub fn can_load(self, sender: Self) -> bool {
         let is_akin = self.is_valkey == sender.is_valkey || sender.format() <= LAST_COMMON_FORMAT;

@@ -91,7 +91,7 @@ pub struct Topology {
     /// this topology does not decide who owns these slots.
     pub migrating: SlotSet,
     /// The slot ranges that a migration may have left half moved, even if that migration was stopped. Each comes with
-    /// the id of the master that receives the keys.
+    /// the id of the master that receives the keys. A node reports the slots that it marks as migrating.
     pub imports: Vec<(SlotRange, NodeId)>,
     /// The slots whose last migration has moved all of their keys.
     pub migrated: SlotSet,

@@ -173,6 +173,11 @@ impl Job {
         self.state.is_under_way() || self.state == JobState::Queued && self.steps.goes_on
     }
 
+    /// Whether a pause or a cancel waits, because the slots in transit cannot be completed.
+    pub(crate) fn cannot_stop(&self) -> bool {
+        self.reason.as_ref().is_some_and(|it| it.id() == Some("cluster-cannot-stop-yet"))
+    }
+
     /// The slots that the source was last asked to send.
     pub(crate) fn in_flight(&self) -> SlotRange {
         self.steps.current.map_or(self.slots, |step| step.slots)

@@ -6,11 +6,13 @@
 //! * `sentinels` finds out whether Sentinels are in charge of a replica set's failovers.
 //! * `rehearsal` and `comparison` check beforehand that a failover would work, and `suitability` does so for a
 //!   migration. `measuring` finds out what a migration would carry, and `stranded` frees the clients that it leaves behind.
+//! * `half_moved` finds the slots whose keys are at two shards.
 
 mod comparison;
 mod desired;
 mod door;
 mod early_fences;
+mod half_moved;
 mod identity;
 mod known_processes;
 mod last_copy;
@@ -46,6 +48,7 @@ pub(crate) use self::desired::DesiredTopology;
 pub(crate) use self::door::cannot_copy;
 use self::early_fences::EarlyFences;
 pub(crate) use self::early_fences::FenceOrder;
+pub(crate) use self::half_moved::HalfMoved;
 use self::known_processes::KnownProcesses;
 use self::load::LastLoads;
 pub(crate) use self::load::Purpose;

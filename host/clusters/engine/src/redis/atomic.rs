@@ -7,10 +7,12 @@ use portolan_types::Message;
 use redis::Value;
 
 use super::Redis;
+use crate::info::field;
 use crate::migration::Transfer;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::rehearsal::may_import;
+use crate::release::Release;
 use crate::slots::{SlotRange, SlotSet};
 
 /// How often the server's own atomic slot migration may fail. After that, Portolan moves the slots key by key.
@@ -28,6 +30,8 @@ enum Dialect {
 pub(super) struct AtomicMigrations {
     dialect: Dialect,
     all: Vec<AtomicMigration>,
+    /// Whether the target may drop keys, so that the migration which is running must be cancelled.
+    pub(super) is_unsafe: bool,
 }
 
 /// A row of `CLUSTER GETSLOTMIGRATIONS` or `CLUSTER MIGRATION STATUS`.
@@ -77,7 +81,8 @@ impl AtomicMigrations {
     fn of(dialect: Dialect, answer: &Value) -> Self {
         let rows = redis::from_redis_value_ref::<Vec<HashMap<String, Value>>>(answer);
         let all = rows.iter().flatten().map(AtomicMigration::of);
-        Self { dialect, all: all.filter(|it| it.is_export || dialect == Dialect::Redis).collect() }
+        let all = all.filter(|it| it.is_export || dialect == Dialect::Redis).collect();
+        Self { dialect, all, is_unsafe: false }
     }
 
     /// The migrations that the server is working on. Redis tries a failed import again by itself, until it is
@@ -104,8 +109,8 @@ impl AtomicMigrations {
 }
 
 impl Redis {
-    /// The atomic migrations that the servers list. `None` if atomic migration is not possible between the two
-    /// masters, or has failed too often.
+    /// The atomic migrations that the servers list. `None` if atomic migration is not possible or not safe between
+    /// the two masters, or has failed too often.
     pub(super) async fn atomic_migrations(
         &self,
         transfer: &Transfer,
@@ -127,8 +132,15 @@ impl Redis {
         if of_redis?.is_none() {
             return Ok(None);
         }
-        let answer = self.if_available(target, &status).await?;
-        Ok(answer.map(|it| AtomicMigrations::of(Dialect::Redis, &it)))
+        let (answer, info) = tokio::try_join!(
+            self.if_available(target, &status),
+            self.ask::<String>(target, &["INFO"])
+        )?;
+        let own = answer.map(|it| AtomicMigrations {
+            is_unsafe: may_drop_imports(&info),
+            ..AtomicMigrations::of(Dialect::Redis, &it)
+        });
+        Ok(own.filter(|it| !it.is_unsafe || it.is_running(transfer)))
     }
 
     async fn if_available(
@@ -190,5 +202,30 @@ impl Redis {
         // Redis is told at the target, which would otherwise begin again.
         let cancel = ["CLUSTER", "MIGRATION", "CANCEL", "ID", &running.id];
         self.ask::<u64>(&transfer.target, &cancel).await.map(|cancelled| cancelled > 0)
+    }
+}
+
+/// Whether the master with this `INFO` would drop the keys of an atomic migration while it lacks replicas. `INFO` counts
+/// the good replicas exactly if `min-replicas-to-write` is in force, and shows that even where `CONFIG` is forbidden.
+fn may_drop_imports(info: &str) -> bool {
+    field(info, "min_slaves_good_slaves").is_some()
+        && Release::of(info).is_none_or(Release::drops_refused_imports)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redis_before_8_12_may_drop_imports_whenever_it_needs_replicas() {
+        for (info, may_drop) in [
+            ("redis_version:8.8.0", false),
+            ("redis_version:8.8.0\r\nmin_slaves_good_slaves:0", true),
+            ("redis_version:8.10.3\r\nmin_slaves_good_slaves:2", true),
+            ("redis_version:8.12.0\r\nmin_slaves_good_slaves:0", false),
+            ("redis_version:9.0.0\r\nmin_slaves_good_slaves:0", false),
+        ] {
+            assert_eq!(may_drop_imports(info), may_drop, "{info}");
+        }
     }
 }

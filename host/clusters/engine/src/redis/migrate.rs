@@ -1,18 +1,20 @@
 //! Moves slots with their keys from one master to another.
 //!
 //! Where both masters have [atomic migration](super::atomic), all slots change their owner at once. Otherwise they are
-//! moved [key by key](super::key_by_key). Three other cases also use that method. The atomic migration has failed
+//! moved [key by key](super::key_by_key). Four other cases also use that method. The atomic migration has failed
 //! several times, as it does under heavy writes to the slots. Or some keys of a slot have already moved. Or a user
-//! lacks a right that atomic migration needs.
+//! lacks a right that atomic migration needs. Or the target would drop the keys that it refuses.
 
 use std::time::Duration;
 
 use portolan_types::message;
+use redis::Value;
 
 use super::atomic::AtomicMigrations;
 use super::view::GossipView;
 use super::{Redis, databases};
 use crate::contents::Method;
+use crate::link::command;
 use crate::migration::{Migration, MigrationState, Started, Stopped, Transfer};
 use crate::node::NodeError;
 use crate::slots::{SlotRange, SlotSet};
@@ -122,12 +124,13 @@ impl Redis {
             if self.is_under_way(transfer, &only).await? {
                 continue;
             }
-            // Clear the slot's importing mark at the target first, and then check again for keys: until the mark is
-            // cleared, clients could create keys there.
+            // Clear the slot's importing mark at the target first, and check again for keys: until the mark is cleared,
+            // clients could create keys there. Redis 8 counts them only while it has the mark.
             let number = slot.to_string();
             let stable = ["CLUSTER", "SETSLOT", &number, "STABLE"];
-            self.execute(&transfer.target, &stable).await?;
-            if self.is_under_way(transfer, &only).await? {
+            let commands = [command(&["CLUSTER", "COUNTKEYSINSLOT", &number]), command(&stable)];
+            let (keys, _): (u64, Value) = self.links.within(&transfer.target, 0, commands).await?;
+            if keys > 0 || self.is_under_way(transfer, &only).await? {
                 let from = transfer.source_id.as_str();
                 self.execute(&transfer.target, &["CLUSTER", "SETSLOT", &number, "IMPORTING", from])
                     .await?;
@@ -184,6 +187,14 @@ impl Redis {
         let there = source.get(&transfer.target_id);
         if there.is_some_and(|target| target.slots.contains(slots)) {
             return Ok(Some(Migration::new(slots, to, MigrationState::Succeeded)));
+        }
+        if own.is_unsafe && self.cancel_atomic(transfer, own).await? {
+            let reason = message!(
+                "node-target-needs-replicas-now",
+                "its target has got `min-replicas-to-write`, so the keys have to move one by one"
+            );
+            let failed = Migration::new(slots, to, MigrationState::Failed);
+            return Ok(Some(Migration { reason: Some(reason), ..failed }));
         }
         let Some(newest) = own.newest(transfer) else {
             return Ok(None);

@@ -164,11 +164,23 @@ impl Redis {
         self.links.ask_all::<Value>(target, &commands).await.map(|_| true)
     }
 
-    /// Restores the state of a half-moved slot after a failover of the migration's source master. The slot is marked as
-    /// migrating at the new source, and as importing at the target. Implements
+    /// Restores the state of a half-moved slot after a failover of either end of its migration. The slot is marked as
+    /// migrating at the source, and as importing at the target. Implements
     /// [`EngineCommands::reopen`](crate::EngineCommands::reopen).
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
+        // A promoted target has lost its mark. Without that, Redis 8 counts no keys in the slot, and an atomic migration
+        // would delete them.
+        let leaving =
+            source.me().migrating.common(&source.me().slots).common(&transfer.slots.into());
+        for slot in leaving.without(&target.me().importing).without(&target.me().slots).iter() {
+            self.links
+                .run(&transfer.target, [set_slot(slot, "IMPORTING", &transfer.source_id)])
+                .await?;
+            self.links
+                .run(&transfer.source, [set_slot(slot, "MIGRATING", &transfer.target_id)])
+                .await?;
+        }
         let open = target.me().importing.common(&transfer.slots.into()).common(&source.me().slots);
         for slot in open.iter() {
             self.name_source(&transfer.target, &target, slot, &transfer.source_id).await?;

@@ -35,6 +35,8 @@ pub(super) struct GossipEntry {
     pub(super) slots: SlotSet,
     /// Slots that are marked as migrating to another node.
     pub(super) migrating: SlotSet,
+    /// Each of `migrating`, with the node that its mark names.
+    destinations: Vec<(SlotRange, NodeId)>,
     /// Slots that are marked as importing from another node.
     pub(super) importing: SlotSet,
     is_self: bool,
@@ -157,7 +159,7 @@ impl GossipView {
             members: members.collect(),
             removed: lost.map(|entry| entry.id.clone()).collect(),
             migrating: self.open(),
-            imports: vec![],
+            imports: self.me().destinations.clone(),
             migrated: SlotSet::default(),
             appointed: vec![],
             histories: vec![],
@@ -197,6 +199,7 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
         epoch: epoch.parse().ok()?,
         slots: SlotSet::default(),
         migrating: SlotSet::default(),
+        destinations: vec![],
         importing: SlotSet::default(),
         is_self: is(flags, "myself"),
     };
@@ -206,7 +209,11 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
             None => entry.slots.insert(word.parse().ok()?),
             // An open slot is written `5->-<id>` (migrating) or `5-<-<id>` (importing).
             Some(open) => match (open.split_once("->-"), open.split_once("-<-")) {
-                (Some((slots, _)), _) => entry.migrating.insert(slots.parse().ok()?),
+                (Some((slots, to)), _) => {
+                    let slots = slots.parse().ok()?;
+                    entry.migrating.insert(slots);
+                    entry.destinations.extend(to.parse().ok().map(|to| (slots, to)));
+                }
                 (_, Some((slots, _))) => entry.importing.insert(slots.parse().ok()?),
                 _ => return None,
             },

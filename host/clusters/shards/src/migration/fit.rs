@@ -98,7 +98,7 @@ fn too_full(
             "cluster-make-room-or-accept-evictions",
             "make room, or accept evictions with `portolan cluster set NS/NAME --accept-evictions true`"
         ),
-        false => message!("cluster-make-room", "make room, or choose another shard"),
+        false => message!("cluster-make-room-there", "make room there"),
     };
     message!(
         "cluster-keys-do-not-fit",

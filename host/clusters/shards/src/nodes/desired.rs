@@ -94,7 +94,7 @@ fn imports(cluster: &Cluster, jobs: &[Job]) -> Vec<(SlotRange, NodeId)> {
 }
 
 /// The slots whose last migration has finished moving them.
-fn migrated(cluster: &Cluster, jobs: &[Job]) -> SlotSet {
+pub(super) fn migrated(cluster: &Cluster, jobs: &[Job]) -> SlotSet {
     let mut slots = SlotSet::default();
     for job in jobs.iter().filter(|job| job.started_at_ms.is_some()) {
         match job.state {

@@ -11,7 +11,7 @@ use super::PlannedMove;
 use crate::load::Load;
 use crate::migration::{Amount, Migrations, Terms, stall};
 use crate::model::Cluster;
-use crate::nodes::{Bookings, Measurement, Nodes};
+use crate::nodes::{Bookings, HalfMoved, Measurement, Nodes};
 
 /// The most slots that are cut out of one move. A move with more obstacles is refused whole.
 const MOST_CUTS: usize = 64;
@@ -25,6 +25,7 @@ pub(crate) struct Assessor<'a> {
     terms: &'a Terms,
     scan: Option<&'a Load>,
     bookings: Bookings,
+    half_moved: Vec<HalfMoved>,
     deadline: Instant,
     moves_left: usize,
     /// The indexes of the source shards whose clients have been looked at.
@@ -45,6 +46,7 @@ impl<'a> Assessor<'a> {
     ) -> Self {
         Self {
             bookings: nodes.bookings(cluster, queue).await,
+            half_moved: nodes.half_moved_slots(cluster, &Vec::from(queue.jobs.clone())).await,
             deadline: Instant::now() + time,
             moves_left: moves,
             scan: None,
@@ -69,6 +71,9 @@ impl<'a> Assessor<'a> {
         slots: SlotRange,
         to: usize,
     ) -> Result<Option<Amount>, Message> {
+        if let Some((_, refusal)) = self.half_moved.iter().find_map(|it| it.obstacle(slots, to)) {
+            return Err(refusal);
+        }
         let Some(from) = self.cluster.owner(slots) else {
             return Ok(None);
         };
@@ -110,6 +115,12 @@ impl<'a> Assessor<'a> {
             }
         };
         let mut obstacles = self.obstacles(&found, is_scheduled);
+        for (slots, refusal) in
+            self.half_moved.iter().filter_map(|it| it.obstacle(planned.slots, ends.1))
+        {
+            obstacles.retain(|(slot, _)| !slots.overlaps(*slot));
+            obstacles.extend(slots.ranges().iter().map(|it| (*it, refusal.clone())));
+        }
         if obstacles.len() > MOST_CUTS {
             return vec![part(planned.slots, Some(obstacles.swap_remove(0).1))];
         }

@@ -1,15 +1,13 @@
 //! Shows clusters, their shards and their nodes.
 
 use futures_util::future::join_all;
-use portolan_consensus::Consistency;
 use portolan_engine::{Role, SlotSet};
 use portolan_types::{Message, message};
 
 use super::replica_sets::unknown_replica;
 use super::{parse_cluster, parse_name};
 use crate::error::ShardsError;
-use crate::keys;
-use crate::migration::{JobState, Migrations};
+use crate::migration::{Job, JobState};
 use crate::model::Rival;
 use crate::model::{Cluster, Node, no_shard};
 use crate::names::ClusterRef;
@@ -113,22 +111,33 @@ impl Inventory {
         cluster: &Cluster,
         seen: &[ProbeResult],
     ) {
-        let pending = async || {
-            let key = keys::migrations(cluster_ref);
-            let queue = self.store.load::<Migrations>(&key, Consistency::Stale).await;
-            let jobs = queue.into_iter().flatten().flat_map(|queue| queue.document.jobs);
-            let jobs = jobs.filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
-            SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
+        let pending = |jobs: &[Job]| {
+            let jobs =
+                jobs.iter().filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
+            SlotSet::from(Vec::from_iter(
+                jobs.filter(|job| !job.cannot_stop()).map(|job| job.slots),
+            ))
         };
         // Read the migration queue before and after asking the masters, because a migration may begin or end meanwhile.
-        let before = pending().await;
+        let jobs = self.store.jobs(cluster_ref).await;
+        let before = pending(&jobs);
         let asked = cluster.probed(seen).map(|shard| async move {
             let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;
             Some(self.nodes.open_slots(cluster, master).await)
         });
-        let (open, after) = (join_all(asked).await, pending().await);
+        let mut open =
+            Vec::from_iter(join_all(asked).await.into_iter().map(Option::unwrap_or_default));
+        // After a failover, one end or both have no marks.
+        if open.iter().any(|it| !it.without(&before).is_empty())
+            || jobs.iter().any(|job| job.steps.current.is_some_and(|it| !before.contains(it.slots)))
+        {
+            for half in self.nodes.half_moved_slots(cluster, &jobs).await {
+                half.slots.ranges().iter().for_each(|it| open[half.at].insert(*it));
+            }
+        }
+        let after = pending(&self.store.jobs(cluster_ref).await);
         for (view, open) in view.shards.iter_mut().zip(open) {
-            view.open_slots = open.unwrap_or_default().without(&before).without(&after);
+            view.open_slots = open.without(&before).without(&after);
         }
     }
 

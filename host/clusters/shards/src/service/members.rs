@@ -70,6 +70,10 @@ impl Provisioner {
                 slots = job.slots
             )));
         }
+        let halves = self.nodes.half_moved_slots(&cluster.document, &Vec::from(queue.jobs)).await;
+        if let Some(refusal) = halves.iter().find_map(|it| it.keeps_shard(index)) {
+            return Err(ShardsError::Conflict(refusal));
+        }
         // Look the shard up by its id, because its index may have changed meanwhile.
         self.change(namespace, name, |cluster| match cluster.index_of(id) {
             Some(index) => cluster.remove_shard(index).map(drop),

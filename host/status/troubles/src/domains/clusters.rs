@@ -47,7 +47,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let ClusterStatus { name, view, jobs, yielded, needs_spread, schedule_stop } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
         let found =
-            [lost(name, index, shard), unwritable(index, shard), open_slots(view, index, shard)];
+            [lost(name, index, shard), unwritable(index, shard), open_slots(cluster, index, shard)];
         let found = found.into_iter().flatten();
         found.map(move |found| (message!("cluster-shard", "shard {index}"), found))
     });
@@ -167,22 +167,46 @@ fn unwritable(index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)>
 }
 
 fn open_slots(
-    view: &ClusterView,
+    ClusterStatus { view, jobs, .. }: &ClusterStatus,
     index: usize,
     shard: &ShardView,
 ) -> Option<(TroubleKind, Message)> {
-    let slots = Some(&shard.open_slots).filter(|slots| !slots.is_empty())?;
-    let text = message!(
-        "status-slots-are-half-moved",
-        "the slots {slots} are half moved at shard {index}, and no migration is moving them; finish that with \
-         `portolan migrate NS/NAME {slots} --to SHARD`, or with `redis-cli --cluster fix`"
-    );
+    let open = Some(&shard.open_slots).filter(|slots| !slots.is_empty())?;
     // The target is the shard that has the slots open and does not own them.
-    let owns =
-        |it: &ShardView| it.slots().iter().any(|range| !slots.common(&(*range).into()).is_empty());
-    let target = view.shards.iter().position(|it| it.open_slots == *slots && !owns(it));
+    let target = view.shards.iter().enumerate().find_map(|(at, it)| {
+        let slots = it.open_slots.common(open).without(&it.slots().to_vec().into());
+        (!slots.is_empty()).then_some((at, it.id, slots))
+    });
+    let slots = target.as_ref().map_or(open, |(.., slots)| slots);
+    let mut jobs = jobs.iter().map(|it| &it.job);
+    let migrate = Message::verbatim(format!("`portolan migrate NS/NAME {slots} --to SHARD`"));
+    let remedy = match jobs.find(|job| !job.state.is_over() && slots.overlaps(job.slots)) {
+        None => migrate,
+        Some(job) if job.state.is_under_way() => {
+            let text = message!(
+                "status-half-moved-slots-delay-stop",
+                "the slots {slots} are half moved at shard {index}, and migration {id} cannot stop until its target \
+                 takes writes and has room for them",
+                id = job.id
+            );
+            return Some((TroubleKind::MigrationStalled, text));
+        }
+        Some(job) if target.as_ref().is_none_or(|(_, id, _)| *id == job.target) => {
+            Message::verbatim(format!("`portolan migration resume NS/NAME {}`", job.id))
+        }
+        Some(job) => message!(
+            "status-cancel-then-migrate",
+            "`portolan migration cancel NS/NAME {id}` and then {migrate}",
+            id = job.id
+        ),
+    };
+    let text = message!(
+        "status-slots-stay-half-moved",
+        "the slots {slots} are half moved at shard {index}, and no migration is moving them; once shard SHARD takes \
+         writes and has room, finish that with {remedy}"
+    );
     let text = match target {
-        Some(target) => text.filled(&[("SHARD", &target)]),
+        Some((target, ..)) => text.filled(&[("SHARD", &target)]),
         None => text,
     };
     Some((TroubleKind::MigrationStalled, text))

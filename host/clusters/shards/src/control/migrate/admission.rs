@@ -88,7 +88,9 @@ impl Migrator<'_> {
         filled.truncate(count);
         let evicted =
             room.master().filter(|it| !it.limits.is_empty() && !cluster.settings.accept_evictions);
-        Ok(Flight::new(slots, filled, evicted.map(|it| it.evicted_keys)))
+        let dropped =
+            room.master().and_then(|it| it.dropped_commands).filter(|_| method == Method::Native);
+        Ok(Flight::new(slots, filled, evicted.map(|it| it.evicted_keys), dropped))
     }
 
     /// How many of the first slots may move together, and why the next one may not.

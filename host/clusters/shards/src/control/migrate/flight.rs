@@ -48,12 +48,27 @@ pub(super) struct Flight {
     expiries: Option<Vec<(Vec<u8>, Instant)>>,
     /// How many keys the target had evicted before the step; `None` if its evictions need no watching.
     evicted: Option<u64>,
+    /// How many commands the target had dropped before the step; `None` unless the step is atomic.
+    dropped: Option<u64>,
     called_off: Option<CalledOff>,
 }
 
 impl Flight {
-    pub(super) fn new(slots: SlotRange, filled: Vec<SlotContents>, evicted: Option<u64>) -> Self {
-        Self { slots, filled, began: Instant::now(), expiries: None, evicted, called_off: None }
+    pub(super) fn new(
+        slots: SlotRange,
+        filled: Vec<SlotContents>,
+        evicted: Option<u64>,
+        dropped: Option<u64>,
+    ) -> Self {
+        Self {
+            slots,
+            filled,
+            began: Instant::now(),
+            expiries: None,
+            evicted,
+            dropped,
+            called_off: None,
+        }
     }
 
     pub(super) fn size(&self) -> Amount {
@@ -175,7 +190,7 @@ impl Migrator<'_> {
             NextStep::Move { slots, to: at, .. } if *at == to => {
                 let is_last = cluster.remaining_slots(transfer.slots, to).without(slots).is_empty();
                 let lost = match (cluster.uses_gossip(), is_last) {
-                    (true, true) => self.find_evicted(cluster, job, &transfer).await,
+                    (true, true) => self.find_discarded(cluster, job, &transfer).await,
                     (false, _) => self.find_emptied(cluster, job, &transfer).await,
                     (true, false) => None,
                 };
@@ -368,20 +383,33 @@ impl Migrator<'_> {
         Some((keys, cause))
     }
 
-    /// Counts the keys that the target has evicted during a step, although the step was measured to fit.
-    async fn find_evicted(
+    /// Counts the keys that the target has evicted during a step, although the step was measured to fit. The count
+    /// is 0 if the target has refused keys of an atomic step, which Redis does not count.
+    async fn find_discarded(
         &self,
         cluster: &Cluster,
         job: &Job,
         transfer: &Transfer,
     ) -> Option<(u64, Message)> {
-        let before = self.flights.lock().of(job)?.evicted?;
+        let (evicted, dropped) = self.flights.lock().of(job).map(|it| (it.evicted, it.dropped))?;
+        evicted.or(dropped)?;
         let now = self
             .nodes
             .in_time(cluster, self.nodes.engine(cluster).capacity(&transfer.target))
             .await
             .ok()?;
-        let keys = now.evicted_keys.checked_sub(before).filter(|it| *it > 0)?;
+        if dropped.is_some() && now.dropped_commands > dropped {
+            let cause = message!(
+                "cluster-target-has-dropped",
+                "{addr} has refused keys or writes that migration {id} sent with the slots {slots}, and has taken the \
+                 slots without them; its log says why",
+                addr = transfer.target.addr,
+                id = job.id,
+                slots = transfer.slots
+            );
+            return Some((0, cause));
+        }
+        let keys = now.evicted_keys.checked_sub(evicted?).filter(|it| *it > 0)?;
         let cause = message!(
             "cluster-target-has-evicted",
             "{addr} has evicted them while migration {id} moved the slots {slots} to it",

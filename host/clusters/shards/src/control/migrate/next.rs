@@ -116,6 +116,13 @@ impl Migrator<'_> {
             Ok(transfer) => transfer,
             Err(error) => return NextStep::Retry(error.to_message()),
         };
+        if job.state == JobState::Queued && !job.steps.goes_on {
+            let jobs = self.store.jobs(self.cluster_ref).await;
+            let halves = self.nodes.half_moved_slots(cluster, &jobs).await;
+            if let Some((_, refusal)) = halves.iter().find_map(|it| it.obstacle(part, to)) {
+                return NextStep::GiveUp(refusal);
+            }
+        }
         let mut ends = Endpoints { transfer, from, to };
         if cluster.uses_gossip()
             && job.state.is_under_way()
@@ -130,7 +137,7 @@ impl Migrator<'_> {
         // First restore the MIGRATING and IMPORTING states of half-moved slots, so that a key on the source node cannot
         // overwrite the copy that has already moved to the target node.
         let reopened = door.reopen(&ends.transfer).await;
-        let next = match job.state {
+        let mut next = match job.state {
             _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
             JobState::Starting | JobState::Running
                 if let Err(NodeError::Refused(reason)) = &reopened =>
@@ -164,6 +171,15 @@ impl Migrator<'_> {
                 && !slots.is_empty()
             {
                 return NextStep::moving(slots, from, to);
+            }
+            let slots = self.nodes.open_slots(cluster, source).await.common(&part.into());
+            if let NextStep::Retry(reason) | NextStep::GiveUp(reason) = &mut next
+                && !slots.is_empty()
+            {
+                *reason = message!(
+                    "cluster-slots-stay-half-moved",
+                    "{reason}; the slots {slots} stay half moved, and can only go on to shard {to}"
+                );
             }
         }
         if has_failed
