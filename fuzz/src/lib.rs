@@ -92,7 +92,7 @@ pub static TARGETS: [Target; 21] = [
     },
 ];
 
-const MANIFEST: &str = r##"{"manifest":1,"name":"a","version":"1","world":"portolan:dns/dns-provider@0.2.0",
+const MANIFEST: &str = r##"{"manifest":1,"name":"a","version":"1","world":"portolan:dns/dns-provider@0.3.0",
 "homepage":"https://a.example/","license":"MIT",
 "hosts":["*.a.example:8443",{"url":"dns://[::1]","private":true}],"rates":[{"requests":1,"seconds":1}],
 "credentials":[{"name":"t","uses":["body"],"token":{"from":{"json":"/token"},"expires_in":"/ttl"}}],
@@ -115,7 +115,7 @@ const BODIES: [&str; 4] = [
 fn packed(manifest: &[u8]) -> Vec<u8> {
     static EMPTY: LazyLock<Vec<u8>> = LazyLock::new(|| {
         let text = r#"(component (import "wasi:io/poll@0.2.6" (instance)) (core module (memory 1)) (component)
-            (instance $it) (export "portolan:dns/provider@0.2.0" (instance $it)))"#;
+            (instance $it) (export "portolan:dns/provider@0.3.0" (instance $it)))"#;
         wat::parse_str(text).unwrap()
     });
     let mut component = EMPTY.clone();

@@ -116,7 +116,7 @@ async fn idle_mb(home: &Path, count: usize) -> f64 {
 
 /// Setting an account calls `describe`, where the plugin does what the settings say. The breaker stays closed.
 async fn reads_under_attack(home: &Path) -> Vec<Reads> {
-    let member = with_copies(home, HOSTILE, "portolan:dns/dns-provider@0.2.0", 1);
+    let member = with_copies(home, HOSTILE, "portolan:dns/dns-provider@0.3.0", 1);
     let mut member = member.config("[sandbox]\nbreaker_failures = 1000000000\n");
     let mut rows = Vec::new();
     for (attack, at_once) in ATTACKS {

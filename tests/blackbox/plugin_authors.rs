@@ -31,11 +31,6 @@ async fn service(folder: &Path) -> (Child, String, String) {
 
 /// Starts a plugin `acme` with these flags, and runs its tests. Returns its folder, and what they have printed.
 pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
-    started_with(home, flags, |_| {}).await
-}
-
-/// The same, with an edit before the plugin is built.
-async fn started_with(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> (PathBuf, String) {
     // Compilers keep what they have made of other people's code, as on an author's machine.
     let caches = portolan_tests::target().join("tmp/authors");
     fs::create_dir_all(&caches).unwrap();
@@ -46,7 +41,6 @@ async fn started_with(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> (Pa
     }
     let folder = home.join("acme");
     ran(&format!("plugin new {flags} {}", folder.display()), &[]).await.done();
-    edit(&folder);
     let mut make = make(home, &folder, "test");
     make.env("CARGO_BUILD_BUILD_DIR", caches.join("cargo"));
     make.env("GOCACHE", caches.join("go"));
@@ -104,7 +98,7 @@ async fn a_new_provider_changes_a_record(language: &str) {
     assert!(portolan(pack).await.refused().contains("it is not JSON"));
 
     portolan(format!("plugin install {acme}/plugin.wasm")).await.done();
-    portolan(format!("dns providers set acme --plugin acme {account}=TOKEN --host {url}"))
+    portolan(format!("dns provider set acme --plugin acme {account}=TOKEN --host {url}"))
         .await
         .done();
     let paused = json!({"content": "192.0.2.1", "weight": 1, "enabled": false});
@@ -189,13 +183,14 @@ async fn new_steering_policies_pass_the_suite() {
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/plugins");
 
 #[tokio::test]
-async fn a_provider_of_version_0_1_0_takes_the_suite_live_and_from_a_recording() {
+async fn a_provider_takes_the_suite_live_and_from_a_recording() {
     let home = TempDir::new().unwrap();
-    let (mut service, url, token) = service(Path::new(EXAMPLES)).await;
+    let (folder, said) = started(home.path(), "--lang rust").await;
+    assert!(said.contains("passes the conformance suite"), "{said}");
+    let (mut service, url, token) = service(&folder).await;
     let shell = [("XDG_CACHE_HOME", home.path().to_str().unwrap()), ("TOKEN", &token)];
     let portolan = async |line: String| ran(&line, &shell).await;
-    let plugin =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/plugins/conformance/frozen-0.1.0/example.wasm");
+    let plugin = folder.join("plugin.wasm").display().to_string();
     let tape = home.path().join("tape.json").display().to_string();
     let account = format!(
         "--zone scratch.test --setting url={url} --host {url} --credential-env token=TOKEN"
@@ -214,6 +209,30 @@ async fn a_provider_of_version_0_1_0_takes_the_suite_live_and_from_a_recording()
     let other =
         portolan(format!("plugin test {plugin} --zone other.test --replay {tape}")).await.refused();
     assert!(other.contains("but the recording has"), "{other}");
+}
+
+#[tokio::test]
+async fn every_command_refuses_a_plugin_for_an_earlier_world_with_the_remedy() {
+    let home = TempDir::new().unwrap();
+    let path = |name: &str| home.path().join(name).display().to_string();
+    let (old, module, manifest) = (path("old.wasm"), path("module.wasm"), path("manifest.json"));
+    let world = json!("portolan:dns/dns-provider@0.2.0");
+    fs::write(&old, alidns("0.0.9", |it| it["world"] = world.clone())).unwrap();
+    fs::write(&module, b"\0asm\x01\0\0\0").unwrap();
+    let fields = json!({"manifest": 1, "name": "old", "version": "1", "world": world});
+    fs::write(&manifest, fields.to_string()).unwrap();
+    let mut member = Daemon::new(home.path(), 1);
+    member.start_ready().await;
+    for line in [
+        format!("plugin inspect {old}"),
+        format!("plugin install {old}"),
+        format!("plugin pack {module} --manifest {manifest}"),
+    ] {
+        let said = ran(&line, &[("PORTOLAN_SERVER", &member.address())]).await.refused();
+        for part in ["dns-provider@0.2.0", "plugin wit dns-provider`", "dns-provider@0.3.0"] {
+            assert!(said.contains(part), "{line}: {said}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -314,21 +333,4 @@ async fn the_example_for_haproxy_moves_the_clients_of_a_real_one() {
         .unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success() && said.contains("passes the conformance suite"), "{said}");
-}
-
-#[tokio::test]
-async fn a_provider_for_records_0_3_0_still_passes_the_conformance_suite() {
-    let home = TempDir::new().unwrap();
-    let without_attributes = |folder: &Path| {
-        let older = include_str!("../../wit/records-0.3.0/records.wit");
-        fs::write(folder.join("wit/records.wit"), older).unwrap();
-        go::replace(&folder.join("manifest.json"), "@0.4.0", "@0.3.0");
-        let mut source =
-            fs::read_to_string(folder.join("src/lib.rs")).unwrap().replace("Facts, ", "");
-        let from = source.find("attributes:").unwrap();
-        source.drain(from..from + source[from..].find("},").unwrap() + 2);
-        fs::write(folder.join("src/lib.rs"), source).unwrap();
-    };
-    let (_, said) = started_with(home.path(), "--lang rust", without_attributes).await;
-    assert!(said.contains("passes the conformance suite"), "{said}");
 }

@@ -15,4 +15,4 @@ mod weights;
 pub use alidns::AliDns;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(AliDns, attributes);
+portolan_plugin::export_provider!(AliDns);

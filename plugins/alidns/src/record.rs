@@ -68,6 +68,7 @@ impl ServiceRecord {
             },
             locked: self.locked.then(|| locked.to_owned()),
             extras: String::new(),
+            attributes: Vec::new(),
             id: self.record_id,
         }
         .with_attributes(&[(REMARK, self.remark.into())])
@@ -159,7 +160,7 @@ mod tests {
         assert!(sets[1].values[0].enabled);
         assert!(!sets[1].values[1].enabled);
         assert_eq!(sets[1].shared_attribute(REMARK).unwrap().into_text(), "eu");
-        assert_eq!(sets[2].extras, "");
+        assert_eq!(sets[2].attributes, []);
     }
 
     #[test]

@@ -96,7 +96,7 @@ async fn remarks_survive_an_update() {
         AliRecord { remark: Some("rack 7".to_owned()), ..AliRecord::new("www", "A", "192.0.2.1") };
     bench.vendor.insert(noted);
     let before = bench.only("www.example.com");
-    assert!(before.extras.contains("rack 7"), "{}", before.extras);
+    assert_eq!(before.shared_attribute("remark").unwrap().into_text(), "rack 7");
     let after = www(&["192.0.2.2", "192.0.2.3"]);
     assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);
     let records = bench.vendor.records();

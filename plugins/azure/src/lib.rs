@@ -11,4 +11,4 @@ mod record_set;
 pub use azure::Azure;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Azure, attributes);
+portolan_plugin::export_provider!(Azure);

@@ -11,4 +11,4 @@ mod reply;
 pub use baidu::Baidu;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Baidu, attributes);
+portolan_plugin::export_provider!(Baidu);

@@ -81,6 +81,7 @@ impl ServiceRecord {
             key: RecordKey::new(absolute(&self.rr, zone), self.rtype, &line),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
         .with_attributes(&[(REMARK, self.description.into())])
     }

@@ -18,4 +18,4 @@ mod record;
 pub use cloudflare::Cloudflare;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Cloudflare, attributes);
+portolan_plugin::export_provider!(Cloudflare);

@@ -155,6 +155,7 @@ mod tests {
             value: set.values[0].clone(),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
         .with_attributes(&[(
             switch,

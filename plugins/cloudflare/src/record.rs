@@ -114,6 +114,7 @@ impl Entry {
         let record = Record {
             value: RecordValue::new(self.content(&rtype)),
             extras: String::new(),
+            attributes: Vec::new(),
             id: self.id,
             key: RecordKey::new(name, rtype, DEFAULT_LINE),
             ttl: self.ttl.unwrap_or(AUTOMATIC_TTL),
@@ -346,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_record_has_the_attributes_that_are_set() {
-        assert_eq!(record(json!({})).extras, "");
+        assert_eq!(record(json!({})).attributes, []);
         let noted = record(json!({
             "proxied": true, "comment": "rack\n7", "tags": ["owner:dns", "eu"],
             "settings": { "ipv4_only": true, "ipv6_only": false },

@@ -154,7 +154,7 @@ async fn a_proxied_set_has_the_automatic_ttl_and_no_perpetual_difference() {
         ..CloudflareRecord::new("www.example.com", "A", "192.0.2.1")
     });
     let before = bench.only("www.example.com");
-    assert_eq!((before.ttl, before.facts().proxied), (1, true));
+    assert_eq!((before.ttl, before.facts.proxied), (1, true));
 
     let wanted = www(&["192.0.2.1"]);
     let beside = set("www.example.com", "TXT", &["\"x\""]);

@@ -37,6 +37,8 @@ impl RecordsProvider for DigitalOcean {
             needs_default_line: false,
             settle_ms: 0,
             plain_txt: true,
+            can_pause: false,
+            weights: None,
         }
     }
 

@@ -4,7 +4,7 @@ use portolan_plugin::{
     content::{txt_content, txt_octets},
     names::{absolute, with_dot},
     sets::DEFAULT_LINE,
-    single::DnsRecord,
+    single::{DnsRecord, Facts},
 };
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,10 @@ impl Record {
             line: DEFAULT_LINE.to_owned(),
             ttl: self.ttl.unwrap_or(DEFAULT_TTL),
             content: self.content(zone),
+            weight: None,
+            paused: false,
+            attributes: Vec::new(),
+            facts: Facts::NONE,
         }
     }
 

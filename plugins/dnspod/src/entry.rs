@@ -77,6 +77,7 @@ impl Entry {
                 ),
                 locked: (self.default_ns == Some(true)).then(|| default_ns.to_owned()),
                 extras: String::new(),
+                attributes: Vec::new(),
             }
             .with_attributes(&[(REMARK, remark.into())]),
         )
@@ -141,7 +142,7 @@ mod tests {
         assert_eq!(plain.key.name, "www.example.com");
         assert_eq!(plain.key.line, "default");
         assert_eq!((plain.value.weight, plain.value.enabled), (None, true));
-        assert_eq!((plain.locked, plain.extras.as_str()), (None, ""));
+        assert_eq!((plain.locked, plain.attributes), (None, vec![]));
 
         let other = record(serde_json::json!({
             "Name": "@", "Line": "电信", "LineId": "10=0", "Weight": 20, "Status": "DISABLE",

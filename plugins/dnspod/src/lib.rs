@@ -18,4 +18,4 @@ mod weight;
 pub use dnspod::Dnspod;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Dnspod, attributes);
+portolan_plugin::export_provider!(Dnspod);

@@ -125,7 +125,7 @@ async fn remarks_survive_updates_of_all_kinds() {
         ..DnspodRecord::new("www", "A", "192.0.2.1")
     });
     let before = bench.only("www.example.com");
-    assert!(before.extras.contains("rack 7"), "{}", before.extras);
+    assert_eq!(before.shared_attribute("remark").unwrap().into_text(), "rack 7");
 
     let mut after = before.clone();
     "192.0.2.2".clone_into(&mut after.values[0].content);

@@ -1,7 +1,7 @@
 //! The migration policy that empties draining shards.
 
 use portolan_plugin::{
-    Policy,
+    balancing::Policy,
     migration::{
         Budget, Description, Draft, Error, Hold, Metric, Plan, Share, SlotMap, Snapshot, Trigger,
         Why, apportion, spread,
@@ -53,7 +53,7 @@ impl Policy for Drain {
     }
 
     fn propose(&self, snapshot: &Snapshot, budget: &Budget) -> Result<Plan, Error> {
-        let mut map = SlotMap::new(snapshot)?;
+        let mut map = SlotMap::with_average_sizes(snapshot)?;
         let mut draft = Draft::new(&map, budget);
         let mut leaving = self.leaving(&map)?;
         let mut reasons = Vec::new();

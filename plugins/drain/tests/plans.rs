@@ -4,9 +4,10 @@
 
 use portolan_drain::Drain;
 use portolan_plugin::{
-    Policy,
-    migration::{ActiveMove, Budget, Error, Plan, Shard, SlotStatistics, Snapshot},
-    policy,
+    balancing::{Policy, policy},
+    migration::{
+        ActiveMove, Budget, Error, Figure, Metric, Plan, Shard, SlotStatistics, Snapshot, Source,
+    },
     testing::clusters::{AMPLE, apply, budgets, cluster, config, range, snapshots, sound, unknown},
 };
 use proptest::prelude::*;
@@ -88,6 +89,21 @@ fn slots_go_where_they_fit() {
             );
         }
     }
+}
+
+#[test]
+fn slots_go_where_they_fit_if_only_the_size_of_their_shard_is_known() {
+    let mut snapshot = Snapshot { statistics: vec![], ..short_of_room(0, [2, 30, 2]) };
+    let total = (20 * MIB) as f64;
+    snapshot.shards[3].figures.push(Figure {
+        metric: Metric::Bytes,
+        source: Source::Average,
+        total,
+    });
+    let plan = plan("{}", &snapshot, &AMPLE).unwrap();
+    let after = counts(&apply(&snapshot, &plan));
+    // 2 MiB are a tenth of the shard's 4,096 slots.
+    assert!(after[3] == 0 && after[0].max(after[2]) <= 4_096 + 409, "{after:?}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_plugin::{
-    Policy,
+    balancing::Policy,
     migration::{
         Budget, Description, Draft, Error, Hold, Metric, Plan, Share, SlotMap, Snapshot, Trigger,
         Why, apportion, spread,
@@ -71,7 +71,7 @@ impl Policy for EvenSlots {
     }
 
     fn propose(&self, snapshot: &Snapshot, budget: &Budget) -> Result<Plan, Error> {
-        let mut map = SlotMap::new(snapshot)?;
+        let mut map = SlotMap::with_average_sizes(snapshot)?;
         let mut draft = Draft::new(&map, budget);
         let shares = self.shares(&map);
         let goals = apportion(&shares);

@@ -4,9 +4,8 @@
 
 use portolan_even_slots::EvenSlots;
 use portolan_plugin::{
-    Policy,
+    balancing::{Policy, policy},
     migration::{Budget, Plan, Shard, SlotStatistics, Snapshot},
-    policy,
     testing::clusters::{AMPLE, apply, budgets, cluster, config, range, snapshots, sound, unknown},
 };
 use proptest::prelude::*;

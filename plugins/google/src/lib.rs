@@ -12,4 +12,4 @@ mod rrset;
 pub use google::Google;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Google, attributes);
+portolan_plugin::export_provider!(Google);

@@ -16,4 +16,4 @@ mod rrset;
 pub use hetzner::Hetzner;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Hetzner, attributes);
+portolan_plugin::export_provider!(Hetzner);

@@ -84,21 +84,20 @@ impl Policy for HotSlots {
     }
 
     fn propose(&self, snapshot: &Snapshot, budget: &Budget) -> Result<Plan, Error> {
-        let slots = snapshot.of_slots();
-        let mut map = SlotMap::new(&slots)?;
+        let mut map = SlotMap::new(snapshot)?;
         let mut draft = Draft::new(&map, budget);
         let (age, most) = (snapshot.sample_age_ms / 1000, self.settings.max_age_seconds);
         if age > most {
             let reason =
                 format!("the statistics are {age} s old, and more than {most} s is too old");
-            return Ok(draft.finish(0.0, 0.0, vec![reason]).into());
+            return Ok(draft.finish(0.0, 0.0, vec![reason]));
         }
         let in_commands = self.settings.min_load.map(|_| Load::Ops);
         let metric = self.settings.metric.or(in_commands).unwrap_or_else(|| Load::best(snapshot));
         let (loads, has_averages) = Loads::of(snapshot, &map, metric);
         let balance = match Balance::new(&map, loads, metric) {
             Ok(balance) => balance,
-            Err(reason) => return Ok(draft.finish(0.0, 0.0, vec![reason]).into()),
+            Err(reason) => return Ok(draft.finish(0.0, 0.0, vec![reason])),
         };
         let case = Case::new(&self.settings, snapshot, balance, metric);
         let before = case.balance.score(&case.balance.carried());
@@ -115,7 +114,7 @@ impl Policy for HotSlots {
             }
             Some(_) => after = case.relieve(&hot, &mut map, &mut draft),
         }
-        Ok(Plan { evens_out: Some(metric.metric()), ..draft.finish(before, after, reasons).into() })
+        Ok(Plan { evens_out: Some(metric.metric()), ..draft.finish(before, after, reasons) })
     }
 }
 

@@ -12,4 +12,4 @@ pub use hot_slots::{HotSlots, Settings};
 pub use metric::Load;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_policy!(HotSlots, balancing);
+portolan_plugin::export_policy!(HotSlots);

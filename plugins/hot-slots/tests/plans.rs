@@ -4,9 +4,8 @@
 
 use portolan_hot_slots::HotSlots;
 use portolan_plugin::{
-    balancing::{self, Figure, Metric, PastPlan, PlanOutcome, Policy as _, Source, policy},
+    balancing::{Figure, Metric, PastPlan, PlanOutcome, Policy as _, Source, Trigger, policy},
     migration::{self, Budget, MoveOutcome, Plan, RecentMove, SlotRange, SlotStatistics, Snapshot},
-    testing::balancing::{of_slots, snapshot as current},
     testing::clusters::{
         AMPLE, SAMPLED_AT_MS, apply, budgets, cluster, config, range, snapshots, sound, unknown,
     },
@@ -15,7 +14,7 @@ use proptest::prelude::*;
 
 fn plan(settings: &str, snapshot: &Snapshot, budget: &Budget) -> Plan {
     let policy: HotSlots = policy(settings).unwrap();
-    of_slots(policy.propose(&current(snapshot), budget).unwrap())
+    policy.propose(snapshot, budget).unwrap()
 }
 
 fn ops(range: SlotRange, ops: f64) -> SlotStatistics {
@@ -132,8 +131,8 @@ fn recently_moved_slots_wait_for_the_cool_down() {
 }
 
 /// Three shards of which only the commands in all are known.
-fn averages(commands: [f64; 3]) -> balancing::Snapshot {
-    let mut snapshot = current(&Snapshot { statistics: vec![], ..hot() });
+fn averages(commands: [f64; 3]) -> Snapshot {
+    let mut snapshot = Snapshot { statistics: vec![], ..hot() };
     for (shard, total) in snapshot.shards.iter_mut().zip(commands) {
         shard.figures.push(Figure { metric: Metric::Ops, source: Source::Average, total });
     }
@@ -166,7 +165,7 @@ fn with_only_averages_one_step_is_tried_and_no_other_until_it_has_helped() {
 #[test]
 fn processor_time_is_preferred_unless_the_settings_speak_of_commands() {
     let mut snapshot = averages([3_000.0, 10.0, 0.0]);
-    snapshot.statistics = current(&hot()).statistics;
+    snapshot.statistics = hot().statistics;
     for statistics in &mut snapshot.statistics {
         statistics.cpu_usec_per_second = statistics.ops_per_second.take();
     }
@@ -184,9 +183,8 @@ fn processor_time_is_preferred_unless_the_settings_speak_of_commands() {
 #[test]
 fn a_schedule_believes_a_little_processor_time_only_if_the_commands_agree() {
     for (commands, acts) in [([2_000.0; 3], false), ([4_000.0, 1_000.0, 1_000.0], true)] {
-        let mut snapshot =
-            balancing::Snapshot { trigger: balancing::Trigger::Periodic, ..averages(commands) };
-        snapshot.statistics = current(&hot()).statistics;
+        let mut snapshot = Snapshot { trigger: Trigger::Periodic, ..averages(commands) };
+        snapshot.statistics = hot().statistics;
         snapshot
             .statistics
             .iter_mut()

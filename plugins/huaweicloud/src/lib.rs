@@ -18,4 +18,4 @@ mod zones;
 pub use huaweicloud::{HuaweiCloud, Settings};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(HuaweiCloud, attributes);
+portolan_plugin::export_provider!(HuaweiCloud);

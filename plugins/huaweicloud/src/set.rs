@@ -317,7 +317,7 @@ mod tests {
         ];
         let told = record_sets("example.com", &sets);
         let ids = Vec::from_iter(
-            told.iter().map(|set| (set.handle.as_str(), set.facts().restriction.is_some())),
+            told.iter().map(|set| (set.handle.as_str(), set.facts.restriction.is_some())),
         );
         assert_eq!(ids, [("6", true), ("3", false), ("1", true), ("5", true)]);
         let weighted = place(&sets[0].key(), &sets);

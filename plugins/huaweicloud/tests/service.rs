@@ -1,5 +1,6 @@
 //! Tests the provider's writes against a stub of the service, which verifies signatures itself.
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     dns::{Error, Outcome, RecordSet},
     sets::same,
@@ -115,7 +116,9 @@ async fn a_set_that_is_created_again_has_its_tags() {
         ..HuaweiSet::new("www.example.com", "A", &["192.0.2.1"])
     });
     let standing = bench.only("www.example.com");
-    let other = RecordSet { extras: standing.extras.replace("web", "ops"), ..standing.clone() };
+    let ops = AttributeValue::Texts(vec!["team=ops".to_owned(), "live=".to_owned()]);
+    let other = RecordSet { attributes: Vec::new(), ..standing.clone() }
+        .with_shared_attribute("tags", &ops);
     assert!(matches!(
         bench.apply(vec![update(standing.clone(), other)])[..],
         [Err(Error::Unsupported(_))]
@@ -139,7 +142,13 @@ async fn updates_are_batched_and_keep_unmanaged_attributes() {
     }
     let standing = bench.read(Some("www.example.com"));
     assert_eq!(standing.len(), 3);
-    assert!(standing.iter().all(|set| set.extras.contains("rack")));
+    assert!(
+        standing.iter().all(|set| set
+            .shared_attribute("remark")
+            .unwrap()
+            .into_text()
+            .contains("rack"))
+    );
     let changes = standing.into_iter().map(|before| {
         let mut after = before.clone();
         after.values[0].content = "192.0.2.9".to_owned();
@@ -277,7 +286,7 @@ async fn aliases_and_weighted_sets_are_restricted_and_not_changed() {
     for name in ["www.example.com", "cdn.example.com"] {
         let read = bench.read(Some(name));
         assert!(
-            !read.is_empty() && read.iter().all(|it| it.facts().restriction.is_some()),
+            !read.is_empty() && read.iter().all(|it| it.facts.restriction.is_some()),
             "{read:?}"
         );
         let wanted = address(name, "192.0.2.3");

@@ -163,6 +163,7 @@ impl ServiceRecord {
             key: RecordKey::new(absolute(&self.host_record, zone), self.rtype, LINES.ours(&line)),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
         .with_attributes(&[(
             RESOURCE,

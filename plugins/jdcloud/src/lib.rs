@@ -10,4 +10,4 @@ mod jdcloud;
 pub use jdcloud::JdCloud;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(JdCloud, attributes);
+portolan_plugin::export_provider!(JdCloud);

@@ -18,4 +18,4 @@ mod zone;
 pub use powerdns::{PowerDns, Settings};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(PowerDns, attributes);
+portolan_plugin::export_provider!(PowerDns);

@@ -142,7 +142,7 @@ impl Provider for PowerDns {
         comments::check(&set)?;
         // The server stores comments by name and type, not by line, so only the set on the default line has them.
         if plan::on_a_line(&set) {
-            set.extras.clear();
+            set.attributes.clear();
         }
         Ok(set)
     }

@@ -139,7 +139,7 @@ mod tests {
         let written = replace(&set, Some(&standing)).comments.unwrap();
         assert_eq!(written.len(), 1);
         assert_eq!(replace(&set, None).comments.unwrap()[0].account, "admin");
-        set.extras.clear();
+        set.attributes.clear();
         assert_eq!(replace(&set, None).comments, None);
     }
 }

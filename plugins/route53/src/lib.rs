@@ -19,4 +19,4 @@ mod xml;
 pub use route53::{Route53, Settings};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Route53, attributes);
+portolan_plugin::export_provider!(Route53);

@@ -160,7 +160,7 @@ async fn unmanaged_sets_are_restricted_and_not_changed() {
     bench.vendor.insert_all(ZONE, foreign).await;
     let before = bench.vendor.sets(ZONE).await;
     let read = bench.read(None);
-    let restricted = read.iter().filter(|it| it.facts().restriction.is_some());
+    let restricted = read.iter().filter(|it| it.facts.restriction.is_some());
     assert_eq!((read.len(), restricted.count()), (8, 7), "all but the zone's NS set: {read:?}");
 
     let names = ["alias", "w", "l", "f", "m"].map(|name| format!("{name}.example.com"));

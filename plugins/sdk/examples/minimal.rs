@@ -62,14 +62,7 @@ impl Provider for Minimal {
             set_id: String::new(),
         };
         let value = RecordValue { content: self.address.clone(), weight: None, enabled: true };
-        let set = RecordSet {
-            key,
-            ttl: 300,
-            values: vec![value],
-            comment: None,
-            handle: String::new(),
-            extras: String::new(),
-        };
+        let set = RecordSet::new(key, 300, vec![value]);
         let asked_for = name.is_none_or(|name| name == zone);
         Ok(RecordPage::whole(asked_for.then_some(set).into_iter().collect()))
     }

@@ -1,16 +1,15 @@
-//! Migration policies for version 0.3.0 of the interface, whose snapshot says how well each figure is known, and whose
-//! plan can also change replicas. `wit/migration-0.3.0/policy.wit` defines every field.
+//! Migration policies, which propose moves of slots and changes of replicas. `wit/migration-0.3.0/policy.wit` defines
+//! every field.
 //!
-//! The helpers in [`migration`] work on the part of a snapshot that concerns slots:
+//! [`migration`](crate::migration) has the helpers for moves:
 //!
 //! ```
 //! # use portolan_plugin::balancing::{Budget, Error, Plan, Snapshot};
 //! # use portolan_plugin::migration::{Draft, SlotMap};
 //! fn propose(snapshot: &Snapshot, budget: &Budget) -> Result<Plan, Error> {
-//!     let slots = snapshot.of_slots();
-//!     let map = SlotMap::new(&slots)?;
+//!     let map = SlotMap::new(snapshot)?;
 //!     let draft = Draft::new(&map, budget);
-//!     Ok(draft.finish(0.0, 0.0, vec!["all is well".to_owned()]).into())
+//!     Ok(draft.finish(0.0, 0.0, vec!["all is well".to_owned()]))
 //! }
 //! ```
 
@@ -18,12 +17,11 @@ use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
 
-use crate::bindings::balancing::exports::portolan::migration::policy::Guest;
-pub use crate::bindings::balancing::exports::portolan::migration::policy::{
-    Figure, Node, NodeChange, PastPlan, Plan, PlanOutcome, Shard, SlotStatistics, Snapshot, Source,
+use crate::bindings::policy::exports::portolan::migration::policy::Guest;
+pub use crate::migration::{
+    Budget, Description, Error, Figure, Metric, Move, Node, NodeChange, PastPlan, Plan,
+    PlanOutcome, Role, Shard, SlotRange, SlotStatistics, Snapshot, Source, Trigger,
 };
-use crate::migration;
-pub use crate::migration::{Budget, Description, Error, Metric, Move, Role, SlotRange, Trigger};
 
 /// A migration policy.
 ///
@@ -77,66 +75,27 @@ impl Shard {
 }
 
 impl Snapshot {
-    /// The part of the snapshot that a [`migration::SlotMap`] needs. Averages stay out of its statistics.
-    pub fn of_slots(&self) -> migration::Snapshot {
-        let shard = |it: &Shard| migration::Shard {
-            id: it.id,
-            index: it.index,
-            slots: it.slots.clone(),
-            weight: it.weight,
-            zone: it.zone.clone(),
-            labels: it.labels.clone(),
-            draining: it.draining,
-        };
-        let node = |it: &Node| migration::Node {
-            id: it.id.clone(),
-            shard: it.shard,
-            role: it.role,
-            reachable: it.reachable,
-            lag: it.lag,
-            disk_used: it.disk_used,
-            disk_total: it.disk_total,
-            memory_used: it.memory_used,
-            memory_total: it.memory_total,
-        };
-        let statistics = |it: &SlotStatistics| migration::SlotStatistics {
-            range: it.range,
-            keys: it.keys,
-            bytes: it.bytes,
-            ops_per_second: it.ops_per_second,
-            cpu_usec_per_second: it.cpu_usec_per_second,
-            network_bytes_per_second: it.network_bytes_per_second,
-        };
-        migration::Snapshot {
-            cluster: self.cluster.clone(),
-            namespace: self.namespace.clone(),
-            version: self.version,
-            sampled_at_ms: self.sampled_at_ms,
-            sample_age_ms: self.sample_age_ms,
-            shards: self.shards.iter().map(shard).collect(),
-            nodes: self.nodes.iter().map(node).collect(),
-            statistics: self.statistics.iter().map(statistics).collect(),
-            active: self.active.clone(),
-            recent: self.recent.clone(),
-            limits: self.limits,
-            excluded: self.excluded.clone(),
-            trigger: self.trigger,
-            seed: self.seed,
-        }
+    /// A copy of the snapshot. A [`SlotMap`](crate::migration::SlotMap) takes the snapshot itself just as well.
+    #[must_use]
+    pub fn of_slots(&self) -> Self {
+        self.clone()
     }
 }
 
-impl From<migration::Plan> for Plan {
-    /// A plan that changes no replica and names no metric.
-    fn from(plan: migration::Plan) -> Self {
-        Self {
-            moves: plan.moves,
-            score_before: plan.score_before,
-            score_after: plan.score_after,
-            nothing_to_do: plan.nothing_to_do,
-            rejected: plan.rejected,
-            node_changes: Vec::new(),
-            evens_out: None,
-        }
-    }
+/// Exports a [`balancing::Policy`](crate::balancing::Policy) from the component. Use it once per plugin.
+/// `export_policy!(Acme)` and `export_policy!(Acme, balancing)` do the same.
+#[macro_export]
+macro_rules! export_policy {
+    ($policy:ty $(, balancing)?) => {
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
+        #[cfg(target_arch = "wasm32")]
+        const _: () = {
+            type Exported = $crate::balancing::Exported<$policy>;
+            $crate::bindings::policy::export!(
+                Exported with_types_in $crate::bindings::policy
+            );
+        };
+        #[cfg(not(target_arch = "wasm32"))]
+        const _: fn(&str) -> Result<$policy, $crate::migration::Error> = $crate::balancing::policy;
+    };
 }

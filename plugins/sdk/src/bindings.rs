@@ -10,7 +10,7 @@
 )]
 
 wit_bindgen::generate!({
-    path: "wit/dns-0.2.0",
+    path: "wit/dns-0.3.0",
     world: "portolan:dns/dns-provider",
     generate_all,
     additional_derives: [PartialEq],
@@ -21,7 +21,7 @@ wit_bindgen::generate!({
 /// The generated bindings of the WIT world for slot migration policies.
 pub mod policy {
     wit_bindgen::generate!({
-        path: "wit/migration-0.2.0",
+        path: "wit/migration-0.3.0",
         world: "portolan:migration/migration-policy",
         with: { "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log },
         additional_derives: [PartialEq],
@@ -30,40 +30,10 @@ pub mod policy {
     });
 }
 
-/// Bindings for version 0.3.0 of the policy interface. They reuse the types that are unchanged since 0.2.0.
-pub mod balancing {
-    wit_bindgen::generate!({
-        path: "wit/migration-0.3.0",
-        // The export macro is named after the world, and must not clash with that of version 0.2.0.
-        inline: "package portolan:sdk-balancing;
-                 world balancing-policy { include portolan:migration/migration-policy@0.3.0; }",
-        world: "portolan:sdk-balancing/balancing-policy",
-        with: {
-            "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log,
-            "portolan:migration/policy@0.3.0/slot-range": crate::migration::SlotRange,
-            "portolan:migration/policy@0.3.0/metric": crate::migration::Metric,
-            "portolan:migration/policy@0.3.0/trigger": crate::migration::Trigger,
-            "portolan:migration/policy@0.3.0/role": crate::migration::Role,
-            "portolan:migration/policy@0.3.0/active-move": crate::migration::ActiveMove,
-            "portolan:migration/policy@0.3.0/move-outcome": crate::migration::MoveOutcome,
-            "portolan:migration/policy@0.3.0/recent-move": crate::migration::RecentMove,
-            "portolan:migration/policy@0.3.0/limits": crate::migration::Limits,
-            "portolan:migration/policy@0.3.0/budget": crate::migration::Budget,
-            "portolan:migration/policy@0.3.0/move": crate::migration::Move,
-            "portolan:migration/policy@0.3.0/rejected": crate::migration::Rejected,
-            "portolan:migration/policy@0.3.0/error": crate::migration::Error,
-            "portolan:migration/policy@0.3.0/description": crate::migration::Description,
-        },
-        additional_derives: [PartialEq],
-        default_bindings_module: "portolan_plugin::bindings::balancing",
-        pub_export_macro: true,
-    });
-}
-
 /// The generated bindings of the WIT world for DNS providers whose API has single records instead of record sets.
 pub mod records {
     wit_bindgen::generate!({
-        path: "wit/records-0.2.0",
+        path: "wit/records-0.4.0",
         world: "portolan:records/records-provider",
         with: {
             "portolan:plugin/cache@0.2.0": crate::bindings::portolan::plugin::cache,
@@ -75,43 +45,6 @@ pub mod records {
         },
         additional_derives: [PartialEq],
         default_bindings_module: "portolan_plugin::bindings::records",
-        pub_export_macro: true,
-    });
-}
-
-/// Bindings for version 0.3.0 of the provider interface, which has attributes. They reuse the types that are unchanged
-/// since 0.2.0.
-pub mod attributed {
-    wit_bindgen::generate!({
-        path: "wit/dns-0.3.0",
-        // Include the interface in a WIT world with a different name. The generated export macro is named after the
-        // world, and must not clash with the macro generated for version 0.2.0 of the interface.
-        inline: "package portolan:sdk;
-                 world attributed-provider { include portolan:dns/dns-provider@0.3.0; }",
-        world: "portolan:sdk/attributed-provider",
-        with: {
-            "portolan:plugin/cache@0.2.0": crate::bindings::portolan::plugin::cache,
-            "portolan:plugin/clock@0.2.0": crate::bindings::portolan::plugin::clock,
-            "portolan:plugin/credentials@0.2.0": crate::bindings::portolan::plugin::credentials,
-            "portolan:plugin/dns-message@0.2.0": crate::bindings::portolan::plugin::dns_message,
-            "portolan:plugin/http@0.2.0": crate::bindings::portolan::plugin::http,
-            "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log,
-            "portolan:plugin/settings@0.2.0": crate::bindings::portolan::plugin::settings,
-            "portolan:dns/provider@0.3.0/features": crate::dns::Features,
-            "portolan:dns/provider@0.3.0/caps": crate::dns::Caps,
-            "portolan:dns/provider@0.3.0/zone": crate::dns::Zone,
-            "portolan:dns/provider@0.3.0/zone-ref": crate::dns::ZoneRef,
-            "portolan:dns/provider@0.3.0/zone-page": crate::dns::ZonePage,
-            "portolan:dns/provider@0.3.0/dns-line": crate::dns::DnsLine,
-            "portolan:dns/provider@0.3.0/record-key": crate::dns::RecordKey,
-            "portolan:dns/provider@0.3.0/record-value": crate::dns::RecordValue,
-            "portolan:dns/provider@0.3.0/job": crate::dns::Job,
-            "portolan:dns/provider@0.3.0/outcome": crate::dns::Outcome,
-            "portolan:dns/provider@0.3.0/throttle": crate::dns::Throttle,
-            "portolan:dns/provider@0.3.0/error": crate::dns::Error,
-        },
-        additional_derives: [PartialEq],
-        default_bindings_module: "portolan_plugin::bindings::attributed",
         pub_export_macro: true,
     });
 }

@@ -3,8 +3,12 @@
 use std::ops::RangeInclusive;
 
 use crate::{
-    dns::{Caps, Change, Error, Features, RecordKey, RecordPage, RecordSet, RecordValue, Throttle},
+    dns::{
+        Caps, Change, Error, Facts, Features, RecordKey, RecordPage, RecordSet, RecordValue,
+        Throttle,
+    },
     sets::show,
+    single,
 };
 
 /// The most values that fit into a DNS message of 65,535 octets: the header takes 12 and each record at
@@ -35,6 +39,16 @@ impl Caps {
     }
 }
 
+impl Facts {
+    /// The facts of records that the service serves exactly as it stores them, and lets the daemon change.
+    pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
+}
+
+impl single::Facts {
+    /// The facts of a record that the service serves exactly as it stores it, and lets the daemon change.
+    pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
+}
+
 impl RecordPage {
     /// A single page with all sets.
     pub fn whole(sets: Vec<RecordSet>) -> Self {
@@ -57,9 +71,18 @@ impl RecordValue {
 }
 
 impl RecordSet {
-    /// A set with values alone: no comment, handle or extras.
+    /// A set with values alone: no comment, handle, extras, attributes or facts.
     pub fn new(key: RecordKey, ttl: u32, values: Vec<RecordValue>) -> Self {
-        Self { key, ttl, values, comment: None, handle: String::new(), extras: String::new() }
+        Self {
+            key,
+            ttl,
+            values,
+            comment: None,
+            handle: String::new(),
+            extras: String::new(),
+            attributes: Vec::new(),
+            facts: Facts::NONE,
+        }
     }
 
     /// The same set, with its TTL clamped to this range, in seconds.

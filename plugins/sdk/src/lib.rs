@@ -32,7 +32,7 @@
 //! | [`sets`] | checks and comparisons of record sets |
 //! | [`records`] | `read` and `apply` for single records with weights, states or locks |
 //! | [`balancing`] | the types and the trait of migration policies |
-//! | [`migration`] | helpers for making plans, and the types of version 0.2.0, which [`Policy`] implements |
+//! | [`migration`] | helpers for making plans |
 //! | [`notify`] | notifiers, which deliver alarms |
 //! | [`resource`] | site resources, which move with their site |
 //! | [`steering`] | the types and the trait of steering policies, which [`export_steering!`] exports |
@@ -57,7 +57,6 @@ pub mod names;
 pub mod notify;
 pub mod oauth;
 pub mod pages;
-mod policy;
 mod provider;
 pub mod records;
 mod records_provider;
@@ -73,9 +72,6 @@ pub use bindings::records::exports::portolan::records::records as single;
 pub use credentials::{Error as CredentialError, HmacChain};
 pub use endpoint::{Endpoint, EndpointSettings};
 pub use host::{Clock, Daemon, Host, Level};
-pub use policy::Policy;
-#[doc(hidden)]
-pub use policy::{ExportedPolicy, policy};
 pub use portolan_rdata as rdata;
 #[doc(hidden)]
 pub use provider::Exported;

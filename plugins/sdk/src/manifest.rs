@@ -9,7 +9,7 @@
 ///   "name": "acme-dns",
 ///   "version": "0.1.0",
 ///   "description": "ACME DNS, one zone per account",
-///   "world": "portolan:dns/dns-provider@0.2.0",
+///   "world": "portolan:dns/dns-provider@0.3.0",
 ///   "hosts": ["api.acme.example"],
 ///   "credentials": [{ "name": "token", "description": "API token", "required": true }],
 ///   "settings": { "type": "object", "additionalProperties": false },

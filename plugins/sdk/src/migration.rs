@@ -12,8 +12,9 @@ mod slot_map;
 mod spread;
 
 pub use crate::bindings::policy::exports::portolan::migration::policy::{
-    ActiveMove, Budget, Description, Error, Limits, Metric, Move, MoveOutcome, Node, Plan,
-    RecentMove, Rejected, Role, Shard, SlotRange, SlotStatistics, Snapshot, Trigger,
+    ActiveMove, Budget, Description, Error, Figure, Limits, Metric, Move, MoveOutcome, Node,
+    NodeChange, PastPlan, Plan, PlanOutcome, RecentMove, Rejected, Role, Shard, SlotRange,
+    SlotStatistics, Snapshot, Source, Trigger,
 };
 pub use draft::{Draft, Why};
 pub use range::{SLOTS, runs};

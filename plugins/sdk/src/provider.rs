@@ -7,14 +7,14 @@ use serde::de::DeserializeOwned;
 use crate::{
     Daemon, Host,
     bindings::{exports::portolan::dns::provider::Guest, portolan::plugin::settings as configured},
-    dns::{Caps, Change, DnsLine, Error, Outcome, RecordPage, RecordSet, ZonePage, ZoneRef},
+    dns::{Caps, Change, DnsLine, Error, Facts, Outcome, RecordPage, RecordSet, ZonePage, ZoneRef},
     sets::{self, DEFAULT_LINE},
 };
 
 /// One result for each item, or one error for all of them.
 pub type Each<T> = Result<Vec<Result<T, Error>>, Error>;
 
-/// A DNS provider. `wit/dns-0.2.0/provider.wit` defines what each function promises.
+/// A DNS provider. `wit/dns-0.3.0/provider.wit` defines what each function promises.
 ///
 /// Every call from the daemon runs in a fresh instance of the plugin. Each call builds a new provider from the DNS
 /// account's settings.
@@ -127,7 +127,9 @@ impl<P: Provider + 'static> Guest for Exported<P> {
         bound::<P>()?.read(&host(zone.handle), &zone.name, name.as_deref(), cursor.as_deref())
     }
 
-    fn normalize(zone: ZoneRef, wanted: Vec<RecordSet>) -> Each<RecordSet> {
+    fn normalize(zone: ZoneRef, mut wanted: Vec<RecordSet>) -> Each<RecordSet> {
+        // Facts are the provider's to report, so those that the daemon passes in must not be returned.
+        wanted.iter_mut().for_each(|set| set.facts = Facts::NONE);
         bound::<P>()?.normalize(&host(zone.handle), &zone.name, wanted)
     }
 
@@ -150,23 +152,10 @@ fn bound<P: Provider>() -> Result<P, Error> {
 }
 
 /// Exports a [`Provider`] from the component. Use it once per plugin.
-///
-/// `export_provider!(Acme)` exports version 0.2.0 of the interface. `export_provider!(Acme, attributes)` exports version
-/// 0.3.0, which has [attributes and facts](crate::attributes). `world` in the manifest must name the same version.
+/// `export_provider!(Acme)` and `export_provider!(Acme, attributes)` do the same.
 #[macro_export]
 macro_rules! export_provider {
-    ($provider:ty, attributes) => {
-        #[cfg(target_arch = "wasm32")]
-        const _: () = {
-            type Exported = $crate::Exported<$provider>;
-            $crate::bindings::attributed::export!(
-                Exported with_types_in $crate::bindings::attributed
-            );
-        };
-        #[cfg(not(target_arch = "wasm32"))]
-        const _: fn(&str) -> Result<$provider, $crate::dns::Error> = $crate::settings;
-    };
-    ($provider:ty) => {
+    ($provider:ty $(, attributes)?) => {
         // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {

@@ -25,6 +25,7 @@ pub use zone::HostedZone;
 
 use crate::{
     Host, Provider,
+    attributes::{Attribute, AttributeValue, Restriction},
     dns::{Error, RecordKey, RecordPage, RecordSet, RecordValue},
     names::{is_international, relative_name},
     pages::{self, Item, Page, sort},
@@ -48,6 +49,8 @@ pub struct Record {
     /// Other data that the service stores with the record and the daemon does not manage, on one line. Empty if there
     /// is none.
     pub extras: String,
+    /// The record's [attributes](crate::attributes), each with its name.
+    pub attributes: Vec<(String, AttributeValue)>,
 }
 
 impl Item for Record {
@@ -190,15 +193,15 @@ pub fn of_key<'a>(records: &'a [Record], key: &RecordKey) -> Vec<&'a Record> {
 pub fn set(records: &[&Record]) -> Option<RecordSet> {
     let first = records.first()?;
     let ids: Vec<&str> = records.iter().map(|record| record.id.as_str()).collect();
-    let (mut extras, mut attributes) = (String::new(), String::new());
+    let (mut extras, mut attributes) = (String::new(), Vec::new());
     for record in records {
-        let (own, entries) = crate::attributes::split(&record.extras);
-        if !own.is_empty() {
-            extras.push_str(&format!("{} {own}\n", record.id));
+        if !record.extras.is_empty() {
+            extras.push_str(&format!("{} {}\n", record.id, record.extras));
         }
-        attributes.push_str(entries);
+        for (name, value) in &record.attributes {
+            attributes.push(Attribute::new(&record.value.content, name, value));
+        }
     }
-    extras.push_str(&attributes);
     // Deduplicate the values, because some services store the same value twice.
     let mut values: Vec<RecordValue> = Vec::with_capacity(records.len());
     for record in records {
@@ -208,11 +211,10 @@ pub fn set(records: &[&Record]) -> Option<RecordSet> {
     }
     // The records of a set can have different TTLs, so report the shortest. A change gives them all the same TTL.
     let ttl = records.iter().map(|record| record.ttl).min()?;
-    Some(RecordSet {
-        handle: ids.join(","),
-        extras,
-        ..RecordSet::new(first.key.clone(), ttl, values)
-    })
+    let locked = records.iter().find_map(|record| record.locked.clone());
+    let set = RecordSet::new(first.key.clone(), ttl, values);
+    let set = RecordSet { handle: ids.join(","), extras, attributes, ..set };
+    Some(set.restricted(locked.map(Restriction::Locked)))
 }
 
 /// Orders by name, type and line, with the default line first.
@@ -237,6 +239,7 @@ mod tests {
             value: RecordValue::new(id.to_owned()),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{
     single::{DnsRecord, Failure, Guest, Objection, Page, Service, ZoneRef},
 };
 
-/// A DNS service with single records. `wit/records-0.2.0/records.wit` defines what each function promises.
+/// A DNS service with single records. `wit/records-0.4.0/records.wit` defines what each function promises.
 pub trait RecordsProvider: Sized {
     /// The binding's settings. Reject unknown fields (`#[serde(deny_unknown_fields)]`).
     type Settings: DeserializeOwned;
@@ -49,7 +49,7 @@ pub trait RecordsProvider: Sized {
     /// Adds a record.
     fn add(&self, host: &dyn Host, zone: &ZoneRef, record: &DnsRecord) -> Result<(), Failure>;
 
-    /// Sets content and TTL of a record.
+    /// Sets content, TTL, weight, attributes and `paused` of a record.
     fn update(&self, host: &dyn Host, zone: &ZoneRef, record: &DnsRecord) -> Result<(), Failure>;
 
     /// Deletes a record.

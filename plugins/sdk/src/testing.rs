@@ -1,7 +1,6 @@
 //! Support for a plugin's own tests, which run natively: a host, short forms for record sets, and
 //! clusters to plan for.
 
-pub mod balancing;
 mod changes;
 pub mod clusters;
 mod credentials;

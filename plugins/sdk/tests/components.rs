@@ -37,33 +37,21 @@ struct Kind {
 }
 
 const PROVIDER: Kind = Kind {
-    world: "portolan:dns/dns-provider@0.2.0",
-    interface: "portolan:dns/provider@0.2.0",
+    world: "portolan:dns/dns-provider@0.3.0",
+    interface: "portolan:dns/provider@0.3.0",
     imports: &["portolan:plugin/"],
 };
 
-const ATTRIBUTED: Kind = Kind {
-    world: "portolan:dns/dns-provider@0.3.0",
-    interface: "portolan:dns/provider@0.3.0",
-    ..PROVIDER
-};
-
 const RECORDS: Kind = Kind {
-    world: "portolan:records/records-provider@0.2.0",
-    interface: "portolan:records/records@0.2.0",
+    world: "portolan:records/records-provider@0.4.0",
+    interface: "portolan:records/records@0.4.0",
     ..PROVIDER
 };
 
 const POLICY: Kind = Kind {
-    world: "portolan:migration/migration-policy@0.2.0",
-    interface: "portolan:migration/policy@0.2.0",
-    imports: &["portolan:plugin/log@"],
-};
-
-const BALANCING: Kind = Kind {
     world: "portolan:migration/migration-policy@0.3.0",
     interface: "portolan:migration/policy@0.3.0",
-    ..POLICY
+    imports: &["portolan:plugin/log@"],
 };
 
 const NOTIFIER: Kind = Kind {
@@ -86,28 +74,28 @@ const RESOURCE: Kind = Kind {
 
 /// The components that ship, with the hosts that they request.
 const SHIPPED: &[(&str, &Kind, &[&str])] = &[
-    ("powerdns", &ATTRIBUTED, &[]),
+    ("powerdns", &PROVIDER, &[]),
     ("patroni", &RESOURCE, &[]),
     ("http", &RESOURCE, &[]),
-    ("alidns", &ATTRIBUTED, &["alidns.aliyuncs.com"]),
-    ("cloudflare", &ATTRIBUTED, &["api.cloudflare.com"]),
+    ("alidns", &PROVIDER, &["alidns.aliyuncs.com"]),
+    ("cloudflare", &PROVIDER, &["api.cloudflare.com"]),
     ("digitalocean", &RECORDS, &["api.digitalocean.com"]),
-    ("dnspod", &ATTRIBUTED, &["dnspod.tencentcloudapi.com"]),
-    ("hetzner", &ATTRIBUTED, &["api.hetzner.cloud"]),
-    ("huaweicloud", &ATTRIBUTED, &["dns.cn-north-4.myhuaweicloud.com"]),
-    ("volcengine", &ATTRIBUTED, &["dns.volcengineapi.com"]),
-    ("baidu", &ATTRIBUTED, &["dns.baidubce.com"]),
-    ("jdcloud", &ATTRIBUTED, &["domainservice.jdcloud-api.com"]),
+    ("dnspod", &PROVIDER, &["dnspod.tencentcloudapi.com"]),
+    ("hetzner", &PROVIDER, &["api.hetzner.cloud"]),
+    ("huaweicloud", &PROVIDER, &["dns.cn-north-4.myhuaweicloud.com"]),
+    ("volcengine", &PROVIDER, &["dns.volcengineapi.com"]),
+    ("baidu", &PROVIDER, &["dns.baidubce.com"]),
+    ("jdcloud", &PROVIDER, &["domainservice.jdcloud-api.com"]),
     ("rfc2136", &PROVIDER, &[]),
-    ("route53", &ATTRIBUTED, &["route53.amazonaws.com"]),
-    ("google", &ATTRIBUTED, &["dns.googleapis.com", "oauth2.googleapis.com"]),
-    ("azure", &ATTRIBUTED, &["management.azure.com", "login.microsoftonline.com"]),
+    ("route53", &PROVIDER, &["route53.amazonaws.com"]),
+    ("google", &PROVIDER, &["dns.googleapis.com", "oauth2.googleapis.com"]),
+    ("azure", &PROVIDER, &["management.azure.com", "login.microsoftonline.com"]),
     ("telegram", &NOTIFIER, &["api.telegram.org"]),
     ("wecom", &NOTIFIER, &["qyapi.weixin.qq.com"]),
     ("even-slots", &POLICY, &[]),
     ("drain", &POLICY, &[]),
-    ("hot-slots", &BALANCING, &[]),
-    ("spread", &BALANCING, &[]),
+    ("hot-slots", &POLICY, &[]),
+    ("spread", &POLICY, &[]),
     ("shed-load", &STEERING, &[]),
 ];
 
@@ -134,7 +122,7 @@ fn every_component_keeps_its_size_and_import_limits_and_has_a_manifest() {
             false if WEIGHTS.contains(&name) => MAX_BYTES_WEIGHTS,
             false => MAX_BYTES,
         };
-        let most = most + usize::from(kind.world == ATTRIBUTED.world) * BYTES_FOR_ATTRIBUTES;
+        let most = most + usize::from(kind.world == PROVIDER.world) * BYTES_FOR_ATTRIBUTES;
         assert!(
             component.bytes < most + lines * BYTES_PER_LINE,
             "{name} has {} bytes",

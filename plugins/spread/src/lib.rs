@@ -7,4 +7,4 @@ mod spread;
 pub use spread::{Settings, Spread};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_policy!(Spread, balancing);
+portolan_plugin::export_policy!(Spread);

@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails says so")]
 
 use portolan_plugin::balancing::{Budget, Node, Plan, Policy as _, Role, Snapshot, Trigger};
-use portolan_plugin::testing::balancing::snapshot;
 use portolan_plugin::testing::clusters::{AMPLE, cluster, config, range};
 use portolan_spread::Spread;
 use proptest::prelude::*;
@@ -11,7 +10,7 @@ use proptest::prelude::*;
 /// Shards whose nodes are on the hosts that these letters name, the master first. The node `1b0` is the first of shard 1.
 fn on(hosts: &[impl AsRef<str>]) -> Snapshot {
     let slots = Vec::from_iter((0..hosts.len() as u16).map(|it| [range(it, it)]));
-    let mut snapshot = snapshot(&cluster(&Vec::from_iter(slots.iter().map(|it| &it[..]))));
+    let mut snapshot = cluster(&Vec::from_iter(slots.iter().map(|it| &it[..])));
     for (index, (master, hosts)) in
         std::mem::take(&mut snapshot.nodes).into_iter().zip(hosts).enumerate()
     {

@@ -10,4 +10,4 @@ mod volcengine;
 pub use volcengine::Volcengine;
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Volcengine, attributes);
+portolan_plugin::export_provider!(Volcengine);

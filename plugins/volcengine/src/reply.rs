@@ -85,6 +85,7 @@ impl ServiceRecord {
             key: key(zone, &self.host, self.rtype, &self.line),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
         .with_attributes(&[("remark", self.remark.into())])
     }

@@ -146,7 +146,7 @@ async fn built(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> String {
     folder
 }
 
-pub(super) fn replace(file: &Path, old: &str, new: &str) {
+fn replace(file: &Path, old: &str, new: &str) {
     let text = fs::read_to_string(file).unwrap();
     assert!(text.contains(old), "{text}");
     fs::write(file, text.replace(old, new)).unwrap();

@@ -23,7 +23,6 @@ mod account;
 mod azure_details;
 mod contract;
 mod digitalocean_details;
-mod frozen;
 mod google_details;
 mod nested_lines;
 mod peculiarities;

@@ -18,7 +18,7 @@ async fn providers_and_policies_get_the_defaults_that_fit() {
     let (settings, _) = tell(&provider, "settings").await.unwrap();
     assert_eq!(settings, r#"{"act":"wrong"}"#);
 
-    asks["world"] = json!("portolan:migration/migration-policy@0.2.0");
+    asks["world"] = json!("portolan:migration/migration-policy@0.3.0");
     let policy = sandbox.load(with_manifest(&guest_policy(), &asks)).await;
     let policy = policy.unwrap().policy("shop/orders");
     // These are the policy's own words.

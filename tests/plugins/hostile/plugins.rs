@@ -7,8 +7,8 @@ use std::{
 };
 
 use portolan_sandbox::{
-    Compiler, LoadError, Plugin, PluginState, PluginStatus, Plugins, Sandbox, SecretKey, Signers,
-    Trust, Verdict,
+    Compiler, LoadError, Plugin, PluginKind, PluginState, PluginStatus, Plugins, Sandbox,
+    SecretKey, Signers, Trust, Verdict, manifest_of,
 };
 use serde_json::json;
 
@@ -39,7 +39,7 @@ async fn a_file_that_is_no_valid_plugin_is_refused_with_the_reason() {
     let mut options = options();
     options.component_bytes = 8 << 20;
     let sandbox = sandbox(options);
-    let provider = "portolan:dns/provider@0.2.0";
+    let provider = "portolan:dns/provider@0.3.0";
     let good = manifest("good");
 
     let unknown = shape(&["portolan:plugin/htpp@0.2.0"], &[provider]);
@@ -60,20 +60,20 @@ async fn a_file_that_is_no_valid_plugin_is_refused_with_the_reason() {
     let mut looping = good.clone();
     looping["settings"] = json!("not a schema");
     let mut other_world = good.clone();
-    other_world["world"] = json!("portolan:migration/migration-policy@0.2.0");
+    other_world["world"] = json!("portolan:migration/migration-policy@0.3.0");
     let whole = guest();
     for (bytes, expected) in [
         (b"#!/bin/sh".to_vec(), "not a WebAssembly component"),
         (module, "target wasm32-wasip2"),
         (vec![0; (8 << 20) + 1], "more than the limit of 8388608"),
-        (shape(&[], &["portolan:dns/policy@0.2.0"]), "it exports portolan:dns/policy@0.2.0"),
+        (shape(&[], &["portolan:dns/policy@0.3.0"]), "it exports portolan:dns/policy@0.3.0"),
         (shape(&[], &[]), "it exports nothing"),
         (whole.clone(), "it has no manifest"),
         (with_manifest(&whole, &future), "version 2, and this daemon reads version 1"),
         (with_manifest(&whole, &looping), "`settings` is no JSON Schema"),
         (
             with_manifest(&whole, &other_world),
-            "`world` is `portolan:migration/migration-policy@0.2.0`, but it exports portolan:dns",
+            "`world` is `portolan:migration/migration-policy@0.3.0`, but it exports portolan:dns",
         ),
         (with_manifest(&with_manifest(&whole, &good), &good), "there are 2 of them"),
         (with_manifest(&shape(&[], &[provider]), &good), "it cannot be compiled"),
@@ -85,6 +85,52 @@ async fn a_file_that_is_no_valid_plugin_is_refused_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_plugin_for_an_earlier_interface_is_refused_with_the_remedy_and_keeps_its_manifest() {
+    let sandbox = sandbox(options());
+    for (package, interface, world, version, kind) in [
+        ("dns", "provider", "dns-provider", 3, PluginKind::DnsProvider),
+        ("records", "records", "records-provider", 4, PluginKind::DnsProvider),
+        ("migration", "policy", "migration-policy", 3, PluginKind::MigrationPolicy),
+    ] {
+        let at = |name: &str, minor: u32| format!("portolan:{package}/{name}@0.{minor}.0");
+        let retired = |name: &str, found: &str| LoadError::RetiredInterface {
+            name: name.to_owned(),
+            found: found.to_owned(),
+            world: world.to_owned(),
+            current: at(world, version),
+        };
+        let packed = |imports: &[&str], exported, named| {
+            let mut manifest = manifest("old");
+            manifest["world"] = json!(at(world, named));
+            with_manifest(&shape(imports, &[&at(interface, exported)]), &manifest)
+        };
+        let log = "portolan:plugin/log@0.1.0";
+        assert_eq!(refused(&sandbox, packed(&[log], version, version)).await, retired("old", log));
+        for earlier in 1..version {
+            let (its_world, its_export) = (at(world, earlier), at(interface, earlier));
+            for (bytes, name, found) in [
+                (packed(&[log], earlier, earlier), "old", &its_world),
+                (packed(&[], version, earlier), "old", &its_world),
+                (packed(&[], earlier, version), "old", &its_export),
+                (shape(&[log], &[&its_export]), "", &its_export),
+            ] {
+                assert_eq!(refused(&sandbox, bytes).await, retired(name, found));
+            }
+            let manifest = manifest_of(&packed(&[log], earlier, earlier)).unwrap();
+            assert_eq!((manifest.kind(), manifest.world), (Some(kind), its_world));
+        }
+        let later = refused(&sandbox, packed(&[], version + 1, version + 1)).await;
+        assert!(matches!(later, LoadError::UnknownWorld { .. }), "{later}");
+    }
+    assert_eq!(
+        refused(&sandbox, shape(&[], &["portolan:dns/provider@0.2.0"])).await.to_string(),
+        "it is built for `portolan:dns/provider@0.2.0`, which this release no longer supports; rebuild it \
+         against `portolan plugin wit dns-provider`, with the world `portolan:dns/dns-provider@0.3.0` in its \
+         manifest, then install it"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_manifest_is_found_in_a_nested_module_and_a_huge_memory_is_refused() {
     let sandbox = sandbox(options());
     let manifest = manifest("nested").to_string().replace('"', "\\\"");
@@ -93,7 +139,7 @@ async fn a_manifest_is_found_in_a_nested_module_and_a_huge_memory_is_refused() {
             (core module $m (@custom "portolan:manifest" "{manifest}") (memory 40000))
             (core instance (instantiate $m))
             (instance $empty)
-            (export "portolan:dns/provider@0.2.0" (instance $empty)))"#
+            (export "portolan:dns/provider@0.3.0" (instance $empty)))"#
     );
     let error = refused(&sandbox, wat::parse_str(text).unwrap()).await.to_string();
     assert!(error.contains("minimum byte size of 2621440000 which exceeds the limit"), "{error}");

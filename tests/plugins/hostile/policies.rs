@@ -12,8 +12,8 @@ use crate::common::{
 use portolan_sandbox::{
     CallError, LoadError, MigrationPolicy, PluginKind, PolicyError, Sandbox, SandboxOptions,
     migration::{
-        Budget, Limits, Metric, NoPolicy, Node, Role, Shard, SlotRange, SlotStatistics, Snapshot,
-        Trigger,
+        Budget, Limits, Metric, Needs, NoPolicy, Node, Role, Shard, SlotRange, SlotStatistics,
+        Snapshot, Trigger,
     },
 };
 use serde_json::{Value, json};
@@ -103,7 +103,7 @@ async fn policy(sandbox: &Arc<Sandbox>, name: &str) -> MigrationPolicy {
 
 fn policy_manifest(name: &str) -> Value {
     let mut manifest = manifest(name);
-    manifest["world"] = json!("portolan:migration/migration-policy@0.2.0");
+    manifest["world"] = json!("portolan:migration/migration-policy@0.3.0");
     manifest["settings"] = json!({ "type": "object" });
     manifest
 }
@@ -264,7 +264,7 @@ async fn a_policy_with_impure_imports_is_refused() {
     ] {
         let text = format!(
             r#"(component (import "{import}" (instance)) (instance $empty)
-                (export "portolan:migration/policy@0.2.0" (instance $empty)))"#
+                (export "portolan:migration/policy@0.3.0" (instance $empty)))"#
         );
         let bytes = with_manifest(&wat::parse_str(text).unwrap(), &manifest);
         let error = sandbox.load(bytes).await.err().expect("it loads");
@@ -393,17 +393,18 @@ async fn a_plugin_cannot_be_called_as_another_kind_of_plugin() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_policy_of_version_0_1_0_plans_as_its_successor() {
+async fn even_slots_gives_no_slots_to_a_shard_whose_master_is_unreachable() {
+    let policy = policy(&sandbox(options()), "even-slots").await;
+    let mut snapshot = snapshot();
+    snapshot.nodes[2].reachable = false;
+    assert_eq!(policy.plan(&snapshot, &Value::Null, BUDGET).await.unwrap().moves, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_what_a_policy_names_is_measured() {
     let sandbox = sandbox(options());
-    let frozen = include_bytes!("../conformance/frozen-0.1.0/even-slots.wasm");
-    let old = sandbox.load(frozen.to_vec()).await.unwrap().policy("shop/orders");
-    let new = policy(&sandbox, "even-slots").await;
-    // The two find the nodes of a shard in different ways.
-    for is_reachable in [true, false] {
-        let mut snapshot = snapshot();
-        snapshot.nodes[2].reachable = is_reachable;
-        let plan = old.plan(&snapshot, &Value::Null, BUDGET).await.unwrap();
-        assert_eq!(plan.moves.is_empty(), !is_reachable);
-        assert_eq!(Ok(plan), new.plan(&snapshot, &Value::Null, BUDGET).await);
+    assert_eq!(misbehaving(&sandbox).await.needs().await, Ok(Needs::Totals));
+    for name in ["even-slots", "drain"] {
+        assert_eq!(policy(&sandbox, name).await.needs().await, Ok(Needs::Sizes), "{name}");
     }
 }

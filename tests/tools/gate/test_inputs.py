@@ -33,7 +33,7 @@ def reached(graph):
         ("host/group/consensus/src/lib.rs", "dns"),
         ("host/group/consensus/src/lib.rs", "sites"),
         ("host/histogram/Cargo.toml", "group"),
-        ("wit/dns-0.2.0/provider.wit", "dns"),
+        ("wit/dns-0.3.0/provider.wit", "dns"),
         ("tests/plugins/hostile/guest-steering/src/lib.rs", "dns"),
         ("tests/support/harness/knot.rs", "dns"),
         ("tests/support/harness/large_zone.sql", "console"),

@@ -46,6 +46,7 @@ impl Pack {
             .map_err(AuthorError::file("read", &self.file))?;
         if wasmparser::Parser::is_core_wasm(&component) {
             let manifest = Manifest::parse(manifest()?.as_bytes());
+            let manifest = manifest.and_then(|it| it.check_world().map(|()| it));
             let world = manifest.map_err(AuthorError::component(&self.file))?.world;
             component = module::to_component(component, &world, &self.wit).map_err(|reason| {
                 AuthorError::Argument(format!(

@@ -16,12 +16,12 @@ const NOTIFIERS: Files = files!("wit": "notifiers.md");
 const SITE: Files = files!("wit/site-0.1.0": "resource.wit");
 const SITE_RESOURCES: Files = files!("wit": "site-resources.md");
 /// The WIT files of the shared package that all worlds import.
-const IMPORTS: Files = files!("wit/dns-0.2.0":
+const IMPORTS: Files = files!("wit/dns-0.3.0":
     "deps/plugin-0.2.0/cache.wit", "deps/plugin-0.2.0/clock.wit", "deps/plugin-0.2.0/credentials.wit",
     "deps/plugin-0.2.0/dns-message.wit", "deps/plugin-0.2.0/http.wit", "deps/plugin-0.2.0/log.wit",
     "deps/plugin-0.2.0/settings.wit");
 
-/// The kinds of plugin, each as the newest version of its WIT world.
+/// The kinds of plugin, each as its WIT world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum World {
     /// A DNS service that lists, adds, updates and deletes single records

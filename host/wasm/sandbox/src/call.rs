@@ -17,7 +17,6 @@ use wasmtime_wasi::I32Exit;
 use crate::binding::Binding;
 use crate::exports::{Arguments, Exports, Returned};
 use crate::guard::{Budget, GuardNotes};
-use crate::kind::Version;
 use crate::log::{CallLog, one_line, quoted};
 use crate::meter::{Interruption, metered};
 use crate::plugin::Inner;
@@ -125,16 +124,6 @@ impl BoundPlugin {
         let own = &self.binding.grants.access.limits;
         let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
         Box::pin(admitted(self, limits, at, http, run))
-    }
-
-    /// Whether the plugin exports version 0.1.0 of its interface.
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.version() == Version::V0_1
-    }
-
-    /// The version of the interface that the plugin exports.
-    pub(crate) fn version(&self) -> Version {
-        self.plugin.inspected().export.1
     }
 
     pub(crate) fn site(&self, function: &'static str) -> CallSite {

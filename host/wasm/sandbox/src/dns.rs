@@ -5,7 +5,6 @@
 //! optimised for speed.
 
 mod check;
-mod older;
 mod pending;
 mod read;
 mod results;
@@ -26,7 +25,7 @@ pub use crate::wit::exports::portolan::dns::provider::{
     Attribute, AttributeValue, Caps, Change, DnsLine, Facts, Features, RecordKey, RecordPage,
     RecordSet, RecordValue, Restriction, Zone, ZonePage,
 };
-use crate::{CallError, Grants, Plugin, legacy, zone_handles};
+use crate::{CallError, Grants, Plugin, zone_handles};
 
 /// A DNS provider plugin bound to an account. Every call has a fresh instance.
 ///
@@ -42,11 +41,6 @@ impl Facts {
 }
 
 impl Plugin {
-    /// Whether the plugin is a DNS provider whose interface version supports `attributes` and `facts` on record sets.
-    pub fn has_attributes(&self) -> bool {
-        self.inspected().export.has_attributes()
-    }
-
     /// Binds this plugin to one DNS account. Reuse the result while the account's configuration is unchanged, because
     /// it holds the connections, tokens and cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
@@ -64,13 +58,7 @@ impl DnsPlugin {
 
     /// Checks the binding's settings, and returns what the provider supports with them.
     pub async fn describe(&self) -> Result<Caps, CallError> {
-        if !self.0.is_legacy() {
-            return self.0.call("describe", Refused, (), any).await;
-        }
-        let settings = (self.0.binding.settings.clone(),);
-        let () = self.0.call("validate", Refused, settings, any).await?;
-        let accept = |caps: legacy::Caps, _: &GuardNotes| Ok(Caps::from(caps));
-        self.0.call("describe", Refused, (), accept).await
+        self.0.call("describe", Refused, (), any).await
     }
 
     /// One page of the account's zones.
@@ -83,10 +71,6 @@ impl DnsPlugin {
     /// The ISP lines (groups of resolvers that get their own answers) that records of this zone can use.
     pub async fn lines(&self, zone: &str) -> Result<Vec<DnsLine>, CallError> {
         let accept = checked(|lines: &Vec<_>| check::lines(lines));
-        if self.0.is_legacy() {
-            let arguments = (zone.to_owned(),);
-            return self.0.call("lines", Allowed, arguments, accept).await;
-        }
         self.in_zone(zone, |zone| self.0.call("lines", Allowed, (zone,), accept)).await
     }
 
@@ -114,22 +98,6 @@ impl DnsPlugin {
             Ok::<_, Rejection>(Read::new(page, notes))
         };
         let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
-        if self.0.is_legacy() {
-            let arguments = (zone.to_owned(), name, cursor);
-            let read =
-                self.0.call("read", Allowed, arguments, |page: Answer<older::PageV1>, notes| {
-                    accept(page.map(Into::into), notes)
-                });
-            return read.await;
-        }
-        if !self.0.plugin.has_attributes() {
-            let accept = |page: Answer<older::PageV2>, notes: &GuardNotes| {
-                accept(page.map(Into::into), notes)
-            };
-            return self
-                .in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept))
-                .await;
-        }
         self.in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept)).await
     }
 
@@ -146,23 +114,8 @@ impl DnsPlugin {
                 check::same_keys(wanted, &answers)?;
                 Ok(answers)
             };
-            if self.0.plugin.has_attributes() {
-                let call =
-                    |zone| self.0.call("normalize", Allowed, (zone, wanted.to_vec()), accept);
-                return self.in_zone(zone, call).await;
-            }
-            let accept = |answer: Answers<older::RecordSet>, notes: &GuardNotes| {
-                accept(
-                    answer.map(|all| all.into_iter().map(|it| it.map(Into::into)).collect()),
-                    notes,
-                )
-            };
-            let sets = Vec::from_iter(wanted.iter().map(older::RecordSet::from));
-            if self.0.is_legacy() {
-                let arguments = (zone.to_owned(), sets);
-                return self.0.call("normalize", Allowed, arguments, accept).await;
-            }
-            self.in_zone(zone, |zone| self.0.call("normalize", Allowed, (zone, sets), accept)).await
+            let call = |zone| self.0.call("normalize", Allowed, (zone, wanted.to_vec()), accept);
+            self.in_zone(zone, call).await
         })
     }
 
@@ -174,21 +127,8 @@ impl DnsPlugin {
         changes: &'a [Change],
     ) -> BoxFuture<'a, Result<Each<Outcome>, CallError>> {
         Box::pin(async move {
-            let count = changes.len();
-            let older = || Vec::from_iter(changes.iter().map(older::OlderChange::from));
-            if self.0.is_legacy() {
-                let (arguments, accept) = ((zone.to_owned(), older()), one_each(count));
-                return self.0.call("apply", Allowed, arguments, accept).await;
-            }
-            let begun = self.in_zone(zone, |zone| async move {
-                match self.0.plugin.has_attributes() {
-                    true => {
-                        self.0
-                            .call("apply", Allowed, (zone, changes.to_vec()), one_each(count))
-                            .await
-                    }
-                    false => self.0.call("apply", Allowed, (zone, older()), one_each(count)).await,
-                }
+            let begun = self.in_zone(zone, |zone| {
+                self.0.call("apply", Allowed, (zone, changes.to_vec()), one_each(changes.len()))
             });
             let poll = |jobs: Vec<String>| {
                 let accept = one_each(jobs.len());

@@ -70,6 +70,22 @@ pub enum LoadError {
         /// The interfaces that the component exports.
         found: String,
     },
+    /// The component is built for an earlier version of its world, or of an interface that it imports.
+    /// [`manifest_of`](crate::manifest_of) still reads its manifest.
+    #[error(
+        "it is built for `{found}`, which this release no longer supports; rebuild it against `portolan plugin wit {world}`, with the world `{current}` in its manifest, then install it"
+    )]
+    #[message("plugin-retired-interface")]
+    RetiredInterface {
+        /// The plugin's name in its manifest. Empty if it has no readable manifest.
+        name: String,
+        /// The earlier world or interface, with its version.
+        found: String,
+        /// The name of the plugin's world, as `portolan plugin wit` takes it.
+        world: String,
+        /// The full name of that world's current version.
+        current: String,
+    },
     /// The component has no manifest.
     #[error(
         "it has no manifest: put a JSON document into the custom section `portolan:manifest`, as `portolan plugin pack` does"

@@ -3,7 +3,7 @@
 use wasmtime::Store;
 use wasmtime::component::{ComponentExportIndex, ComponentNamedList, InstancePre, Lift, Lower};
 
-use crate::{kind::Export, state::State};
+use crate::{state::State, world::World};
 
 /// The arguments of a function, as a tuple.
 pub(crate) trait Arguments: ComponentNamedList + Lower + Send + Sync + 'static {}
@@ -14,9 +14,6 @@ pub(crate) trait Returned: Lift + Send + Sync + 'static {}
 impl<T: Lift + Send + Sync + 'static> Returned for T {}
 
 /// A plugin's WebAssembly component with its imports resolved, and the index of the interface that it exports.
-///
-/// Wasmtime compares types structurally when a function is called, so all versions of an interface share the types that
-/// have not changed.
 pub(crate) struct Exports {
     linked: InstancePre<State>,
     interface: ComponentExportIndex,
@@ -24,12 +21,12 @@ pub(crate) struct Exports {
 
 impl Exports {
     /// Looks up the exported interface in a linked component. Fails if one of its functions is missing.
-    pub(crate) fn new(linked: InstancePre<State>, export: Export) -> wasmtime::Result<Self> {
-        let name = export.interface();
-        let interface = linked.component().get_export_index(None, &*name);
-        let interface = interface.ok_or_else(|| missing(&name))?;
+    pub(crate) fn new(linked: InstancePre<State>, world: World) -> wasmtime::Result<Self> {
+        let name = world.interface();
+        let interface = linked.component().get_export_index(None, name);
+        let interface = interface.ok_or_else(|| missing(name))?;
         let exports = Self { linked, interface };
-        for function in export.functions() {
+        for function in world.functions() {
             exports.function(function)?;
         }
         Ok(exports)

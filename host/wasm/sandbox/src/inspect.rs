@@ -4,11 +4,12 @@ use portolan_types::{Message, message};
 use sha2::{Digest, Sha256};
 use wasmparser::{Encoding, Parser, Payload};
 
-use crate::{LoadError, Manifest, PluginKind, kind::Export, manifest, schema::Schema};
+use crate::world::{World, compatible, precedes};
+use crate::{LoadError, Manifest, PluginKind, manifest, schema::Schema};
 
 /// The metadata of a component that passed the checks and may be compiled.
 pub struct Inspected {
-    pub(crate) export: Export,
+    pub(crate) world: World,
     /// The plugin's manifest.
     pub manifest: Manifest,
     /// The compiled settings schema from the manifest.
@@ -26,12 +27,12 @@ pub struct Inspected {
 impl Inspected {
     /// The kind of plugin, such as DNS provider or notifier.
     pub fn kind(&self) -> PluginKind {
-        self.export.kind()
+        self.world.kind()
     }
 
     /// The name of the exported interface through which the plugin is called.
     pub fn export(&self) -> String {
-        self.export.interface()
+        self.world.interface().to_owned()
     }
 }
 
@@ -46,12 +47,6 @@ const OFFERED: &[&str] = &[
     "portolan:plugin/http@0.2.0",
     "portolan:plugin/log@0.2.0",
     "portolan:plugin/settings@0.2.0",
-    "portolan:plugin/clock@0.1.0",
-    "portolan:plugin/credentials@0.1.0",
-    "portolan:plugin/dns-message@0.1.0",
-    "portolan:plugin/http@0.1.0",
-    "portolan:plugin/log@0.1.0",
-    "portolan:plugin/settings@0.1.0",
     "wasi:cli/environment@0.2.0",
     "wasi:cli/exit@0.2.0",
     "wasi:cli/stderr@0.2.0",
@@ -86,9 +81,9 @@ const OFFERED: &[&str] = &[
 /// Reads the imports, exports and manifest of `component`, and rejects anything that cannot be a
 /// plugin.
 pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
-    let Outline { export, manifest, imports } = outline(component)?;
+    let Outline { export: world, manifest, imports } = outline(component)?;
     Ok(Inspected {
-        export,
+        world,
         schema: Schema::compile(&manifest.name, &manifest.settings)?,
         manifest,
         imports,
@@ -98,71 +93,29 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     })
 }
 
-/// A component's manifest, imports and exported interface, which are enough to list a plugin.
+/// A component's manifest, imports and exported world, which are enough to list a plugin.
 pub(crate) struct Outline {
-    pub(crate) export: Export,
+    pub(crate) export: World,
     pub(crate) manifest: Manifest,
     pub(crate) imports: Vec<String>,
 }
 
 /// Runs those checks of [`inspect`] that need only the component's manifest, imports and exports.
 pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
-    // Check the magic number here, because the parser's own error for it is a dozen lines long.
-    if !component.starts_with(b"\0asm") {
-        let text = message!(
-            "plugin-not-begin-magic-number-webassembly",
-            "it does not begin with the magic number of WebAssembly"
-        );
-        return Err(LoadError::NotAComponent(text.to_owned()));
+    let contents = Contents::read(component)?;
+    let manifest = contents.manifest();
+    if let Ok(manifest) = &manifest {
+        manifest.check_world()?;
     }
-    let broken =
-        |error: wasmparser::BinaryReaderError| LoadError::NotAComponent(Message::verbatim(error));
-    let mut imports = Vec::new();
-    let mut exports = Vec::new();
-    let mut sections = Vec::new();
-    // The nesting depth of components and modules. Only the imports of the outermost component
-    // matter.
-    let mut depth = 0usize;
-
-    for payload in Parser::new(0).parse_all(component) {
-        match payload.map_err(broken)? {
-            Payload::Version { encoding: Encoding::Module, .. } if depth == 0 => {
-                let text = message!(
-                    "plugin-core-module",
-                    "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)"
-                );
-                return Err(LoadError::NotAComponent(text.to_owned()));
-            }
-            Payload::ModuleSection { .. } | Payload::ComponentSection { .. } => depth += 1,
-            Payload::End(_) => depth = depth.saturating_sub(1),
-            Payload::ComponentImportSection(section) if depth == 0 => {
-                for import in section {
-                    imports.push(import.map_err(broken)?.name.name.to_owned());
-                }
-            }
-            Payload::ComponentExportSection(section) if depth == 0 => {
-                for export in section {
-                    exports.push(export.map_err(broken)?.name.name.to_owned());
-                }
-            }
-            Payload::CustomSection(section) if section.name() == manifest::SECTION => {
-                sections.push(section.data());
-            }
-            _ => {}
-        }
+    let exported = contents.worlds();
+    let Contents { imports, exports, .. } = &contents;
+    if let Some((world, found)) = contents.retired(&exported) {
+        return Err(world.retired(manifest.as_ref().map_or("", |it| &it.name), found));
     }
-
-    imports.sort();
     if let Some(import) = imports.iter().find(|import| !is_offered(import)) {
         let nearest = nearest(import).to_owned();
         return Err(LoadError::UnknownImport { import: import.clone(), nearest });
     }
-    let exported: Vec<Export> = Export::all()
-        .filter(|known| {
-            let is_its = |export: &String| compatible(export, &known.interface());
-            exports.iter().any(is_its)
-        })
-        .collect();
     let Some(first) = exported.first() else {
         let found = match &exports[..] {
             [] => "nothing".to_owned(),
@@ -170,28 +123,16 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
         };
         return Err(LoadError::UnknownWorld { found });
     };
-    let manifest = match sections[..] {
-        [] => return Err(LoadError::NoManifest),
-        [section] => Manifest::parse(section)?,
-        _ => {
-            let reason = message!(
-                "plugin-there-are-of-them",
-                "there are {count} of them",
-                count = sections.len()
-            );
-            return Err(LoadError::Manifest(reason));
-        }
-    };
-    let meant = exported.iter().find(|export| compatible(&manifest.world, &export.world()));
-    let Some(&export) = meant else {
-        let (world, exported) = (&manifest.world, first.world());
+    let manifest = manifest?;
+    let Some(&world) = exported.iter().find(|it| compatible(&manifest.world, it.id())) else {
+        let (world, exported) = (&manifest.world, first.id());
         return Err(LoadError::Manifest(message!(
             "plugin-world-is-but-it-exports",
             "`world` is `{world}`, but it exports {exported}'s"
         )));
     };
-    let kind = export.kind();
-    for import in &imports {
+    let kind = world.kind();
+    for import in imports {
         if let Some(reason) = kind.refusal(import) {
             return Err(LoadError::ForbiddenImport {
                 import: import.clone(),
@@ -201,7 +142,106 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
             });
         }
     }
-    Ok(Outline { export, manifest, imports })
+    Ok(Outline { export: world, manifest, imports: contents.imports })
+}
+
+/// Reads only the manifest of `component`, so it also works for a plugin that [`inspect`] refuses for its interfaces.
+pub fn manifest_of(component: &[u8]) -> Result<Manifest, LoadError> {
+    Contents::read(component)?.manifest()
+}
+
+/// What a component declares, unchecked.
+struct Contents<'a> {
+    /// The names of its imports, sorted.
+    imports: Vec<String>,
+    exports: Vec<String>,
+    /// The custom sections with a manifest.
+    sections: Vec<&'a [u8]>,
+}
+
+impl<'a> Contents<'a> {
+    fn read(component: &'a [u8]) -> Result<Self, LoadError> {
+        // Check the magic number here, because the parser's own error for it is a dozen lines long.
+        if !component.starts_with(b"\0asm") {
+            let text = message!(
+                "plugin-not-begin-magic-number-webassembly",
+                "it does not begin with the magic number of WebAssembly"
+            );
+            return Err(LoadError::NotAComponent(text.to_owned()));
+        }
+        let broken = |error: wasmparser::BinaryReaderError| {
+            LoadError::NotAComponent(Message::verbatim(error))
+        };
+        let mut imports = Vec::new();
+        let mut exports = Vec::new();
+        let mut sections = Vec::new();
+        // The nesting depth of components and modules. Only the imports of the outermost component
+        // matter.
+        let mut depth = 0usize;
+
+        for payload in Parser::new(0).parse_all(component) {
+            match payload.map_err(broken)? {
+                Payload::Version { encoding: Encoding::Module, .. } if depth == 0 => {
+                    let text = message!(
+                        "plugin-core-module",
+                        "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)"
+                    );
+                    return Err(LoadError::NotAComponent(text.to_owned()));
+                }
+                Payload::ModuleSection { .. } | Payload::ComponentSection { .. } => depth += 1,
+                Payload::End(_) => depth = depth.saturating_sub(1),
+                Payload::ComponentImportSection(section) if depth == 0 => {
+                    for import in section {
+                        imports.push(import.map_err(broken)?.name.name.to_owned());
+                    }
+                }
+                Payload::ComponentExportSection(section) if depth == 0 => {
+                    for export in section {
+                        exports.push(export.map_err(broken)?.name.name.to_owned());
+                    }
+                }
+                Payload::CustomSection(section) if section.name() == manifest::SECTION => {
+                    sections.push(section.data());
+                }
+                _ => {}
+            }
+        }
+
+        imports.sort();
+        Ok(Self { imports, exports, sections })
+    }
+
+    fn manifest(&self) -> Result<Manifest, LoadError> {
+        match self.sections[..] {
+            [] => Err(LoadError::NoManifest),
+            [section] => Manifest::parse(section),
+            _ => Err(LoadError::Manifest(message!(
+                "plugin-there-are-of-them",
+                "there are {count} of them",
+                count = self.sections.len()
+            ))),
+        }
+    }
+
+    /// The worlds whose current interface the component exports.
+    fn worlds(&self) -> Vec<World> {
+        let is_exported =
+            |world: &World| self.exports.iter().any(|it| compatible(it, world.interface()));
+        World::ALL.into_iter().filter(is_exported).collect()
+    }
+
+    /// The earlier version of an interface that the component needs, with its world. `exported` are its current worlds.
+    fn retired(&self, exported: &[World]) -> Option<(World, &String)> {
+        let Some(world) = exported.first() else {
+            return World::ALL.into_iter().find_map(|world| {
+                let export = self.exports.iter().find(|it| precedes(it, world.interface()))?;
+                Some((world, export))
+            });
+        };
+        let own = OFFERED.iter().filter(|it| it.starts_with("portolan:"));
+        let is_retired = |import: &&String| own.clone().any(|it| precedes(import, it));
+        self.imports.iter().find(is_retired).map(|import| (*world, import))
+    }
 }
 
 /// SHA-256 of a component, in hexadecimal.
@@ -211,25 +251,6 @@ pub(crate) fn digest(component: &[u8]) -> String {
 
 fn is_offered(import: &str) -> bool {
     OFFERED.iter().any(|offered| compatible(import, offered))
-}
-
-/// Whether `name` is the same interface as `known`, in a compatible version according to semantic
-/// versioning.
-fn compatible(name: &str, known: &str) -> bool {
-    let (Some((name, version)), Some((known, known_version))) =
-        (name.split_once('@'), known.split_once('@'))
-    else {
-        return false;
-    };
-    name == known && series(version).is_some_and(|own| Some(own) == series(known_version))
-}
-
-/// The part that compatible versions share: the major version, and for 0.x also the minor version.
-fn series(version: &str) -> Option<(u64, u64)> {
-    let mut parts = version.splitn(3, '.').map(str::parse::<u64>);
-    let mut number = || parts.next()?.ok();
-    let (major, minor, _patch) = (number()?, number()?, number()?);
-    Some((major, if major == 0 { minor } else { 0 }))
 }
 
 /// The offered interface with the name most similar to `import`.
@@ -249,7 +270,8 @@ mod tests {
     fn versions_are_compared_as_semver_does() {
         for (name, offered) in [
             ("portolan:plugin/http@0.2.0", true),
-            ("portolan:plugin/http@0.1.7", true),
+            ("portolan:plugin/http@0.1.7", false),
+            ("portolan:plugin/http@0.2.7", true),
             ("portolan:plugin/http@0.3.0", false),
             ("portolan:plugin/http", false),
             ("portolan:plugin/files@0.2.0", false),

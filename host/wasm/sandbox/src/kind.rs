@@ -27,125 +27,6 @@ pub enum PluginKind {
     Later(portolan_types::LaterWord),
 }
 
-/// A version of the interfaces in `wit/`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Version {
-    V0_1,
-    V0_2,
-    /// Version 0.3.0, which exists only for `portolan:dns`, `portolan:records` and `portolan:migration`.
-    V0_3,
-    /// Version 0.4.0, which exists only for `portolan:records`.
-    V0_4,
-}
-
-/// The interface that a plugin exports, without its version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Interface {
-    Provider,
-    Records,
-    Policy,
-    Notify,
-    Steering,
-    Resource,
-}
-
-/// The interface that a plugin exports, with its version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Export(pub(crate) Interface, pub(crate) Version);
-
-impl Export {
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
-        let interfaces = [Interface::Provider, Interface::Records, Interface::Policy];
-        let shared = |it| [Self(it, Version::V0_2), Self(it, Version::V0_1)];
-        let others = [
-            Self(Interface::Provider, Version::V0_3),
-            Self(Interface::Records, Version::V0_4),
-            Self(Interface::Records, Version::V0_3),
-            Self(Interface::Policy, Version::V0_3),
-            Self(Interface::Notify, Version::V0_1),
-        ];
-        others
-            .into_iter()
-            .chain(interfaces.into_iter().flat_map(shared))
-            .chain([Interface::Steering, Interface::Resource].map(|it| Self(it, Version::V0_1)))
-    }
-
-    /// The interface's full name as a component exports it, such as `portolan:dns/provider@0.3.0`.
-    pub(crate) fn interface(self) -> String {
-        self.versioned(match self.0 {
-            Interface::Provider => "dns/provider",
-            Interface::Records => "records/records",
-            Interface::Policy => "migration/policy",
-            Interface::Notify => "notify/notify",
-            Interface::Steering => "steering/policy",
-            Interface::Resource => "site/control",
-        })
-    }
-
-    /// The full name of the WIT world that exports this interface.
-    pub(crate) fn world(self) -> String {
-        self.versioned(match self.0 {
-            Interface::Provider => "dns/dns-provider",
-            Interface::Records => "records/records-provider",
-            Interface::Policy => "migration/migration-policy",
-            Interface::Notify => "notify/notifier",
-            Interface::Steering => "steering/steering-policy",
-            Interface::Resource => "site/site-resource",
-        })
-    }
-
-    fn versioned(self, name: &str) -> String {
-        match self.1 {
-            Version::V0_1 => format!("portolan:{name}@0.1.0"),
-            Version::V0_2 => format!("portolan:{name}@0.2.0"),
-            Version::V0_3 => format!("portolan:{name}@0.3.0"),
-            Version::V0_4 => format!("portolan:{name}@0.4.0"),
-        }
-    }
-
-    /// The names of the functions in this version of the interface.
-    pub(crate) fn functions(self) -> impl Iterator<Item = &'static str> {
-        let common = match self.0 {
-            Interface::Provider => "describe zones lines read normalize apply",
-            Interface::Records => {
-                "describe list-zones list-records add-record update-record delete-record"
-            }
-            Interface::Policy => "describe validate propose",
-            Interface::Notify => "describe deliver",
-            Interface::Steering => "validate steer",
-            Interface::Resource => "observe readiness move-to",
-        };
-        let own = match self {
-            Self(Interface::Provider, Version::V0_2 | Version::V0_3) => "find-zone poll",
-            Self(Interface::Provider, Version::V0_1) => "validate",
-            Self(Interface::Records, Version::V0_2 | Version::V0_3 | Version::V0_4) => {
-                "find-zone check-records"
-            }
-            _ => "",
-        };
-        common.split_whitespace().chain(own.split_whitespace())
-    }
-
-    /// Whether records have the fields `attributes` and `facts` in this version of the interface.
-    pub(crate) fn has_attributes(self) -> bool {
-        matches!(
-            self,
-            Self(Interface::Provider, Version::V0_3) | Self(Interface::Records, Version::V0_4)
-        )
-    }
-
-    /// The kind of plugin that exports this interface.
-    pub(crate) fn kind(self) -> PluginKind {
-        match self.0 {
-            Interface::Provider | Interface::Records => PluginKind::DnsProvider,
-            Interface::Policy => PluginKind::MigrationPolicy,
-            Interface::Notify => PluginKind::Notifier,
-            Interface::Steering => PluginKind::SteeringPolicy,
-            Interface::Resource => PluginKind::SiteResource,
-        }
-    }
-}
-
 impl PluginKind {
     /// Why a plugin of this kind may not import the interface `import`. `None` if it may.
     pub(crate) fn refusal(self, import: &str) -> Option<&'static str> {
@@ -210,7 +91,6 @@ mod tests {
     #[test]
     fn notifier_may_import_everything_but_dns_messages() {
         let refuses = |import| PluginKind::Notifier.refusal(import).is_some();
-        assert!(refuses("portolan:plugin/dns-message@0.1.0"));
         assert!(refuses("portolan:plugin/dns-message@0.2.0"));
         assert!(!refuses("portolan:plugin/http@0.2.0"));
         assert!(!refuses("wasi:http/outgoing-handler@0.2.0"));

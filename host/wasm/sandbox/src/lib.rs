@@ -13,7 +13,6 @@
 //! Every HTTP request and every DNS message of every plugin goes through one guard. It checks
 //! grants and addresses, inserts credentials or signs with them, and masks them in responses.
 //! Credentials never enter the sandbox. [`quota`] keeps requests within the vendor's quotas.
-//! `legacy` has what differs in version 0.1.0 of the interfaces.
 //!
 //! [`Plugins`] watches a directory of plugin files and compiles them in the background. An [`IncludedComponent`] is
 //! compiled on first use. A [`Trust`] can decide which versions run, and [`Signers`] whose signatures they need. No
@@ -38,7 +37,6 @@ mod host_name;
 mod inspect;
 mod kind;
 mod launcher;
-mod legacy;
 mod load;
 mod log;
 mod manifest;
@@ -61,6 +59,7 @@ mod signers;
 mod state;
 pub mod steering;
 mod wit;
+mod world;
 mod zone_handles;
 
 pub use access::{Access, AccessError, BindingLimits, Proxy, ProxyUrl, RotatingCredentials};
@@ -78,7 +77,7 @@ pub use grants::{Grants, HostGrant, HostGrantError};
 #[cfg(feature = "fuzzing")]
 pub use guard::admitted_url;
 pub use guard::{Exchange, Lookup, Tape, would_be_masked};
-pub use inspect::{Inspected, inspect};
+pub use inspect::{Inspected, inspect, manifest_of};
 pub use kind::PluginKind;
 pub use log::LogLine;
 pub use manifest::{CnameSupport, LimitAsks, Manifest, Provenance, SECTION as MANIFEST_SECTION};

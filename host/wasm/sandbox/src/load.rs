@@ -10,7 +10,7 @@ use crate::cache::OwnCode;
 use crate::compiler::Urgency;
 use crate::exports::Exports;
 use crate::inspect::inspect;
-use crate::kind::Export;
+use crate::world::World;
 use crate::{Inspected, LoadError, Plugin, PluginKind, Sandbox, native};
 
 /// A component that has passed all checks that need no compiling.
@@ -162,18 +162,18 @@ impl Sandbox {
         compiled_in: Option<Duration>,
     ) -> Result<Plugin, LoadError> {
         let inspected = checked.inspected.clone();
-        let exports = self.link(inspected.export, component).map_err(refused)?;
+        let exports = self.link(inspected.world, component).map_err(refused)?;
         Ok(Plugin::new(self.clone(), inspected, exports, compiled_in))
     }
 
-    fn link(&self, export: Export, component: &Component) -> wasmtime::Result<Exports> {
-        let linker = match export.kind() {
+    fn link(&self, world: World, component: &Component) -> wasmtime::Result<Exports> {
+        let linker = match world.kind() {
             PluginKind::DnsProvider | PluginKind::Notifier | PluginKind::SiteResource => &self.full,
             PluginKind::MigrationPolicy | PluginKind::SteeringPolicy | PluginKind::Later(_) => {
                 &self.pure
             }
         };
-        Exports::new(linker.instantiate_pre(component)?, export)
+        Exports::new(linker.instantiate_pre(component)?, world)
     }
 
     /// Runs slow work, such as reading files or compiling, on a blocking thread.

@@ -9,7 +9,8 @@ use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 pub use self::provenance::Provenance;
-use crate::{Asks, CredentialAsk, HostGrant, LoadError};
+use crate::world::{World, precedes};
+use crate::{Asks, CredentialAsk, HostGrant, LoadError, PluginKind};
 
 /// The custom section with the manifest, in the component or in a core module inside it.
 pub const SECTION: &str = "portolan:manifest";
@@ -23,7 +24,7 @@ pub const SECTION: &str = "portolan:manifest";
 ///   "name": "alidns",
 ///   "version": "0.1.0",
 ///   "description": "Alibaba Cloud DNS",
-///   "world": "portolan:dns/dns-provider@0.2.0",
+///   "world": "portolan:dns/dns-provider@0.3.0",
 ///   "hosts": ["alidns.aliyuncs.com"],
 ///   "credentials": [{ "name": "secret", "description": "AccessKey secret", "required": true }],
 ///   "settings": { "type": "object" },
@@ -52,7 +53,7 @@ pub struct Manifest {
     /// The plugin's licence, as an SPDX expression: `MIT OR Apache-2.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
-    /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.2.0`.
+    /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.3.0`.
     pub world: String,
     /// The hosts that the plugin requests, as host grants. The operator grants these or others.
     #[serde(default)]
@@ -192,6 +193,21 @@ impl Manifest {
         Ok(manifest)
     }
 
+    /// The kind of plugin that `world` stands for, whatever its version. `None` if no such world exists.
+    pub fn kind(&self) -> Option<PluginKind> {
+        World::named(&self.world).map(World::kind)
+    }
+
+    /// Refuses an earlier version of a world, with [`LoadError::RetiredInterface`].
+    pub fn check_world(&self) -> Result<(), LoadError> {
+        match World::named(&self.world) {
+            Some(world) if precedes(&self.world, world.id()) => {
+                Err(world.retired(&self.name, &self.world))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The hosts, credentials and settings schema that the plugin requests.
     pub fn asks(&self) -> Asks {
         Asks {
@@ -260,7 +276,7 @@ mod tests {
     fn parse(change: impl FnOnce(&mut serde_json::Value)) -> Result<Manifest, String> {
         let mut manifest = json!({
             "manifest": 1, "name": "alidns", "version": "0.1.0",
-            "world": "portolan:dns/dns-provider@0.2.0",
+            "world": "portolan:dns/dns-provider@0.3.0",
             "hosts": ["alidns.aliyuncs.com"],
             "credentials": [{ "name": "secret", "description": "AccessKey secret" }],
         });

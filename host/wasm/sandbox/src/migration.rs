@@ -7,7 +7,6 @@
 mod check;
 mod json;
 mod names;
-mod older;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,7 +16,6 @@ use serde_json::Value;
 use crate::call::Http::Refused;
 use crate::call::{BoundPlugin, Rejection};
 use crate::guard::GuardNotes;
-use crate::kind::Version;
 use crate::log::quoted;
 use crate::wit::migration::exports::portolan::migration::policy::Error as WitError;
 pub use crate::wit::migration::exports::portolan::migration::policy::{
@@ -176,30 +174,12 @@ impl MigrationPolicy {
             check::plan(&plan, snapshot, &budget)?;
             Ok(plan)
         };
-        let given = snapshot.clone();
-        let accept_older = |plan: Result<older::Plan, WitError>, notes: &GuardNotes| {
-            accept(plan.map(Plan::from), notes)
-        };
-        match self.0.version() {
-            Version::V0_1 => {
-                let shard = |id| snapshot.shards.iter().find(|it| it.id == id);
-                let given =
-                    older::Snapshot::of(given, |id| shard(id).map_or(u32::MAX, |it| it.index));
-                self.0.call("propose", Refused, (given, settings, budget), accept_older).await
-            }
-            Version::V0_2 => {
-                let given = older::Snapshot::of(given, |id| id);
-                self.0.call("propose", Refused, (given, settings, budget), accept_older).await
-            }
-            _ => self.0.call("propose", Refused, (given, settings, budget), accept).await,
-        }
+        self.0.call("propose", Refused, (snapshot.clone(), settings, budget), accept).await
     }
 
-    /// What has to be measured for the policy. The older versions get statistics of slots even if they name none.
+    /// What has to be measured for the policy.
     pub async fn needs(&self) -> Result<Needs, CallError> {
-        let is_older = matches!(self.0.version(), Version::V0_1 | Version::V0_2);
         Ok(match &self.describe().await?.metrics[..] {
-            [] if is_older => Needs::Rates,
             [] => Needs::Totals,
             metrics if metrics.iter().any(|it| it.is_rate()) => Needs::Rates,
             _ => Needs::Sizes,

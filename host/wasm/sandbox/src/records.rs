@@ -3,8 +3,6 @@
 //!
 //! The types are generated from `wit/records-0.4.0/records.wit`, which explains their fields.
 
-mod older;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,13 +11,13 @@ use portolan_types::{Message, message};
 
 use crate::call::{BoundPlugin, Http, Rejection};
 use crate::exports::{Arguments, Returned};
-use crate::kind::{Interface, Version};
 use crate::log::{quoted, shortened};
 use crate::wit::exports::portolan::dns::provider::ZoneRef;
 pub use crate::wit::records::exports::portolan::records::records::{
     Attribute, AttributeValue, DnsRecord, Facts, Objection, Page, Restriction, Service, WeightRange,
 };
 use crate::wit::records::exports::portolan::records::records::{Failure, Refusal, SendError};
+use crate::world::World;
 use crate::{CallError, Grants, Plugin, ProviderError, Read, zone_handles};
 
 /// The maximum number of characters kept of a service's error message. Plugins may pass on a whole HTML page.
@@ -46,7 +44,7 @@ impl Facts {
 impl Plugin {
     /// Binds this plugin to one DNS account. `None` unless it implements the WIT world `records-provider`.
     pub fn records(&self, grants: &Arc<Grants>) -> Option<RecordsPlugin> {
-        (self.inspected().export.0 == Interface::Records).then(|| {
+        (self.inspected().world == World::Records).then(|| {
             RecordsPlugin(BoundPlugin::new(self, self.bind(grants.clone(), self.check(grants))))
         })
     }
@@ -61,16 +59,7 @@ impl RecordsPlugin {
 
     /// Checks the settings, and returns what the service supports.
     pub async fn describe(&self) -> Result<Service, CallError> {
-        match self.0.version() {
-            Version::V0_1 => self.describe_as::<older::ServiceV1>().await,
-            Version::V0_2 => self.describe_as::<older::ServiceV2>().await,
-            Version::V0_3 | Version::V0_4 => self.describe_as::<Service>().await,
-        }
-    }
-
-    async fn describe_as<S: Returned + Into<Service>>(&self) -> Result<Service, CallError> {
-        let service: S = self.call("describe", Effect::None, ()).await?;
-        Ok(service.into())
+        self.call("describe", Effect::None, ()).await
     }
 
     /// The names of the account's zones.
@@ -95,28 +84,12 @@ impl RecordsPlugin {
         cursor: Option<&str>,
     ) -> Result<Read<Page>, CallError> {
         let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
-        if self.0.is_legacy() {
-            return self.list_as::<older::PageV1>((zone.to_owned(), name, cursor)).await;
-        }
-        self.in_zone(zone, |zone| async move {
-            let arguments = (zone, name, cursor);
-            match self.0.version() {
-                Version::V0_1 | Version::V0_2 => self.list_as::<older::PageV2>(arguments).await,
-                Version::V0_3 => self.list_as::<older::PageV3>(arguments).await,
-                Version::V0_4 => self.list_as::<Page>(arguments).await,
-            }
-        })
-        .await
-    }
-
-    async fn list_as<P: Returned + Into<Page>>(
-        &self,
-        arguments: impl Arguments,
-    ) -> Result<Read<Page>, CallError> {
-        let listed = self.0.call("list-records", Http::Allowed, arguments, |result, notes| {
-            Ok(Read::new(Effect::Read.accept::<P>(result)?.into(), notes))
-        });
-        listed.await
+        let list = |zone| {
+            self.0.call("list-records", Http::Allowed, (zone, name, cursor), |result, notes| {
+                Ok(Read::new(Effect::Read.accept::<Page>(result)?, notes))
+            })
+        };
+        self.in_zone(zone, list).await
     }
 
     /// For each record, why the service cannot store it; none if it can.
@@ -124,31 +97,11 @@ impl RecordsPlugin {
         &self,
         records: Vec<DnsRecord>,
     ) -> Result<Vec<Option<String>>, CallError> {
-        let count = records.len();
-        match self.0.version() {
-            Version::V0_1 => Ok(vec![None; count]),
-            Version::V0_2 => {
-                let records = Vec::from_iter(records.into_iter().map(older::DnsRecord::from));
-                self.objections(count, (records,)).await
-            }
-            Version::V0_3 => {
-                let records = Vec::from_iter(records.into_iter().map(older::DnsRecordV3::from));
-                self.objections(count, (records,)).await
-            }
-            Version::V0_4 => self.objections(count, (records,)).await,
-        }
-    }
-
-    async fn objections(
-        &self,
-        count: usize,
-        records: impl Arguments,
-    ) -> Result<Vec<Option<String>>, CallError> {
-        let mut reasons = vec![None; count];
+        let mut reasons = vec![None; records.len()];
         let checked = self.0.call(
             "check-records",
             Http::Refused,
-            records,
+            (records,),
             |objections: Vec<Objection>, _| {
                 for Objection { index, reason } in objections {
                     let place = reasons.get_mut(index as usize);
@@ -182,23 +135,7 @@ impl RecordsPlugin {
         zone: &str,
         record: DnsRecord,
     ) -> Result<(), CallError> {
-        if self.0.is_legacy() {
-            let arguments = (zone.to_owned(), older::DnsRecord::from(record));
-            return self.call(function, Effect::Write, arguments).await;
-        }
-        self.in_zone(zone, |zone| async move {
-            match self.0.version() {
-                Version::V0_1 | Version::V0_2 => {
-                    self.call(function, Effect::Write, (zone, older::DnsRecord::from(record))).await
-                }
-                Version::V0_3 => {
-                    self.call(function, Effect::Write, (zone, older::DnsRecordV3::from(record)))
-                        .await
-                }
-                Version::V0_4 => self.call(function, Effect::Write, (zone, record)).await,
-            }
-        })
-        .await
+        self.in_zone(zone, |zone| self.call(function, Effect::Write, (zone, record))).await
     }
 
     async fn in_zone<T, F: Future<Output = Result<T, CallError>>>(

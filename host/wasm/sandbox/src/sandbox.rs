@@ -22,7 +22,7 @@ use crate::metrics::Metrics;
 use crate::state::State;
 use crate::wit::DnsProvider;
 use crate::wit::migration::MigrationPolicy;
-use crate::{Compiler, Lookup, SandboxOptions, SetupError, Tape, legacy, no_clock};
+use crate::{Compiler, Lookup, SandboxOptions, SetupError, Tape, no_clock};
 
 /// How often a computing plugin is interrupted to check its limits.
 const TICK: Duration = Duration::from_millis(10);
@@ -221,8 +221,6 @@ fn full(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
     wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
     DnsProvider::add_to_linker::<_, HasSelf<State>>(&mut linker, |state| state)?;
-    legacy::link_log(&mut linker)?;
-    legacy::link_outside(&mut linker)?;
     Ok(linker)
 }
 
@@ -243,7 +241,6 @@ fn pure(engine: &Engine) -> wasmtime::Result<Linker<State>> {
     cli::terminal_stdout::add_to_linker::<_, WasiCli>(linker, State::cli)?;
     cli::terminal_stderr::add_to_linker::<_, WasiCli>(linker, State::cli)?;
     MigrationPolicy::add_to_linker::<_, HasSelf<State>>(linker, |state| state)?;
-    legacy::link_log(linker)?;
     no_clock::link(linker)?;
     Ok(pure)
 }

@@ -157,6 +157,8 @@ impl Draft {
             score_after,
             nothing_to_do,
             rejected: self.rejected,
+            node_changes: Vec::new(),
+            evens_out: None,
         }
     }
 }

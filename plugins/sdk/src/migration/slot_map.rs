@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Error, Metric, Node, Role, SLOTS, Shard, SlotRange, Snapshot, runs};
+use super::{Error, Metric, Node, Role, SLOTS, Shard, SlotRange, Snapshot, Source, runs};
 
 /// A view of a cluster snapshot by slot, as if the slot migrations in progress had succeeded. Shards are identified by
 /// their position in [`Snapshot::shards`].
@@ -42,11 +42,32 @@ pub struct Obstacle {
 impl<'a> SlotMap<'a> {
     /// Builds a per-slot map from a cluster snapshot. Fails, with the reason, if the snapshot is inconsistent.
     pub fn new(snapshot: &'a Snapshot) -> Result<Self, Error> {
+        Self::with_bytes(snapshot, &per_slot(snapshot, Metric::Bytes))
+    }
+
+    /// Like [`SlotMap::new`], but where only a shard's total size is known, each of its slots counts as an equal part.
+    /// That suits a policy that only estimates whether moves fit, and promises no balance of sizes.
+    pub fn with_average_sizes(snapshot: &'a Snapshot) -> Result<Self, Error> {
+        let mut bytes = per_slot(snapshot, Metric::Bytes);
+        for shard in &snapshot.shards {
+            let average = shard.figure(Metric::Bytes).filter(|it| it.source == Source::Average);
+            let Some(figure) = average else { continue };
+            let owned: usize = shard.slots.iter().map(|range| range.count()).sum();
+            for range in &shard.slots {
+                for slot in bytes.get_mut(range.indices()).into_iter().flatten() {
+                    slot.get_or_insert(figure.total / owned as f64);
+                }
+            }
+        }
+        Self::with_bytes(snapshot, &bytes)
+    }
+
+    fn with_bytes(snapshot: &'a Snapshot, bytes: &[Option<f64>]) -> Result<Self, Error> {
         let mut map = Self {
             snapshot,
             owners: vec![None; SLOTS],
             holds: vec![None; SLOTS],
-            bytes: Sums::of(&per_slot(snapshot, Metric::Bytes)),
+            bytes: Sums::of(bytes),
             keys: Sums::of(&per_slot(snapshot, Metric::Keys)),
             incoming: vec![0.0; snapshot.shards.len()],
         };

@@ -48,6 +48,7 @@ mod tests {
             value: RecordValue::new(content.to_owned()),
             locked: None,
             extras: String::new(),
+            attributes: Vec::new(),
         }
     }
 

@@ -69,10 +69,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
         };
         let record = spare.remove(position);
         let was_enabled = record.value.enabled;
-        let fits_set = wanted.is_some_and(|set| {
-            set.ttl == record.ttl
-                && crate::attributes::are_met(set, Some(&value.content), &record.extras)
-        });
+        let fits_set =
+            wanted.is_some_and(|set| set.ttl == record.ttl && record.has_attributes_of(set));
         if !fits_set || record.value.weight != value.weight {
             // The steps run in this order: enable records, update them, disable records. So a record is enabled during
             // its update if it starts out enabled or is to end up enabled.
@@ -142,6 +140,7 @@ mod tests {
                 value: RecordValue { content: content.to_owned(), weight, enabled },
                 locked: None,
                 extras: String::new(),
+                attributes: Vec::new(),
             }
         };
         contents.iter().enumerate().map(record).collect()

@@ -30,6 +30,7 @@ pub fn cluster(slots: &[&[SlotRange]]) -> Snapshot {
         zone: None,
         labels: Vec::new(),
         draining: false,
+        figures: Vec::new(),
     });
     let shards: Vec<Shard> = shards.collect();
     let nodes = shards.iter().map(|shard| master(shard.index)).collect();
@@ -48,10 +49,11 @@ pub fn cluster(slots: &[&[SlotRange]]) -> Snapshot {
         excluded: Vec::new(),
         trigger: Trigger::Manual,
         seed: 7,
+        past_plans: Vec::new(),
     }
 }
 
-/// The reachable master of the shard at position `index`.
+/// The reachable master of the shard at position `index`, on a host of its own.
 pub fn master(index: u32) -> Node {
     Node {
         id: format!("node-{index}"),
@@ -63,6 +65,12 @@ pub fn master(index: u32) -> Node {
         disk_total: None,
         memory_used: None,
         memory_total: None,
+        eviction_policy: None,
+        host: format!("node-{index}"),
+        site: None,
+        priority: 100,
+        drained: false,
+        in_sync: false,
     }
 }
 
@@ -75,6 +83,7 @@ pub fn unknown(range: SlotRange) -> SlotStatistics {
         ops_per_second: None,
         cpu_usec_per_second: None,
         network_bytes_per_second: None,
+        biggest_key_bytes: None,
     }
 }
 

@@ -84,7 +84,7 @@ pub(crate) fn manifest(name: &str) -> Value {
         "name": name,
         "version": "0.1.0",
         "description": "for tests",
-        "world": "portolan:dns/dns-provider@0.2.0",
+        "world": "portolan:dns/dns-provider@0.3.0",
         "hosts": ["api.example.com"],
         "credentials": [
             { "name": "key", "description": "the API key", "required": false },

@@ -185,12 +185,6 @@ fn connect_with(
 
 fn attribute_schemas(plugin: &Plugin) -> Result<AttributeSchemas, Message> {
     let declared = plugin.manifest().attributes.clone();
-    if !declared.is_empty() && !plugin.has_attributes() {
-        return Err(message!(
-            "dns-attributes-world",
-            "they need `dns-provider@0.3.0` or `records-provider@0.4.0`"
-        ));
-    }
     let names =
         Attributes::from_iter(declared.keys().map(|it| (it.clone(), AttributeValue::Unmanaged)));
     names.check().map_err(|error| error.message)?;

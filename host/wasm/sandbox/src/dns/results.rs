@@ -3,28 +3,21 @@
 use std::time::Duration;
 
 use portolan_types::Message;
-use wasmtime::component::{ComponentType, Lift};
 
 use crate::guard::GuardNotes;
 use crate::{
     ProviderError, call::Rejection, log::quoted, wit::exports::portolan::dns::provider::Error,
 };
 
-/// The outcome of a DNS change that a plugin has completed without an error. Version 0.1.0 of the plugin interface
-/// defines exactly these variants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ComponentType, Lift)]
-#[component(enum)]
-#[repr(u8)]
+/// The outcome of a DNS change that a plugin has completed without an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The change has been made.
-    #[component(name = "applied")]
     Applied,
     /// Nothing was changed, because the zone already had the requested records.
-    #[component(name = "already")]
     Already,
     /// The change was not made, because the zone no longer has the records that the change expected. Read the zone
     /// again.
-    #[component(name = "stale")]
     Stale,
 }
 

@@ -101,6 +101,7 @@ impl Records for List {
                 value: value.clone(),
                 locked: None,
                 extras: String::new(),
+                attributes: Vec::new(),
             });
             return Ok(());
         };

@@ -11,7 +11,8 @@ use std::{
 };
 
 use portolan_plugin::{
-    Policy, export_policy,
+    balancing::Policy,
+    export_policy,
     migration::{Budget, Description, Error, Move, Plan, SlotRange, Snapshot},
 };
 use serde::Deserialize;
@@ -108,6 +109,8 @@ fn nothing(reason: String) -> Plan {
         score_after: 0.0,
         nothing_to_do: vec![reason],
         rejected: Vec::new(),
+        node_changes: Vec::new(),
+        evens_out: None,
     }
 }
 

@@ -6,7 +6,7 @@
 mod bindings {
     #![allow(unreachable_pub, clippy::all)]
     wit_bindgen::generate!({
-        path: "../../../../wit/dns-0.2.0",
+        path: "../../../../wit/dns-0.3.0",
         world: "portolan:dns/dns-provider",
         generate_all,
     });
@@ -20,7 +20,7 @@ use std::hint::black_box;
 
 use bindings::{
     exports::portolan::dns::provider::{
-        Caps, Change, DnsLine, Error, Features, Guest, Job, Outcome, RecordKey, RecordPage,
+        Caps, Change, DnsLine, Error, Facts, Features, Guest, Job, Outcome, RecordKey, RecordPage,
         RecordSet, Zone, ZonePage, ZoneRef,
     },
     portolan::plugin::{
@@ -108,6 +108,8 @@ impl Guest for Fixture {
             comment: None,
             handle,
             extras: String::new(),
+            attributes: vec![],
+            facts: Facts { proxied: false, resolver_ttl: None, restriction: None },
         };
         let count = match zone.as_str() {
             "twice.example" => 2,
