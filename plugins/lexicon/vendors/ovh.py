@@ -54,9 +54,6 @@ class Ovh(Vendor, ovh.Provider):
         name = self.absolute(it["subDomain"] or "")
         return Row(it["id"], name, it["fieldType"], int(it["ttl"] or DEFAULT_TTL), it["target"])
 
-    def amend(self, payload: dict[str, Any], fields: dict[str, Any]) -> None:
-        payload["ttl"] = self.options["ttl"]
-
     def commit(self, method: str, url: str, data: Any, query: Any) -> None:
         # A token without the right to refresh must fail before it has changed anything.
         self._refresh()

@@ -1,4 +1,4 @@
-"""Porkbun lists a whole zone in one answer."""
+"""Porkbun lists a whole zone in one answer. Lexicon itself takes the priority out of a record's content."""
 
 from collections.abc import Iterator
 from itertools import count
@@ -17,7 +17,6 @@ class Porkbun(Vendor, porkbun.Provider):
     CREDENTIALS = {"auth_key": "api-key", "auth_secret": "secret"}
     TTLS = range(600, 1 << 31)
     TYPES = f"{Vendor.TYPES} ALIAS CAA SRV"
-    PRIORITY = "prio"
 
     def zones(self) -> Iterator[str]:
         for start in count(0, ZONES_PER_PAGE):
