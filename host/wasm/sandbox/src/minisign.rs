@@ -1,36 +1,24 @@
 //! Keys and signatures in the format of [minisign](https://jedisct1.github.io/minisign/).
 //!
-//! Keys and signatures are text files: an untrusted comment, then data in base64. A signature file continues with a
-//! trusted comment and a second signature, which covers the first signature and that comment.
+//! Only Ed25519 keys are accepted, because every member of a group must be able to check a signature.
 
-use std::{fmt, ops::Range, str::FromStr};
+use std::{fmt, io::Cursor, str::FromStr};
 
-use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use blake2::{Blake2b512, Digest};
+use minisign::{KeyAlgorithm, KeyPair, SignatureBox};
 use portolan_types::{InvalidValue, ToMessage, message};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// The algorithm tag in minisign keys. It also marks signatures over the file itself rather than its hash, which old
-/// versions of minisign make.
-const PURE: &[u8] = b"Ed";
-/// The algorithm tag of signatures over the file's BLAKE2b hash.
-const HASHED: &[u8] = b"ED";
-const TRUSTED: &str = "trusted comment: ";
-
-/// The size of a minisign secret key, in bytes. The constants below are the byte ranges of its fields. The encryption
-/// parameters and the checksum are only used with a password.
-const SECRET_BYTES: usize = 158;
-const ENCRYPTION: Range<usize> = 2..4;
-const CHECKSUM_TYPE: Range<usize> = 4..6;
-const ID: Range<usize> = 54..62;
-const SEED: Range<usize> = 62..94;
-const PUBLIC: Range<usize> = 94..126;
-
 /// The id of a key pair. It is displayed as minisign shows it: `1E9BECC6CA18631E`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyId([u8; 8]);
+
+impl KeyId {
+    fn of(bytes: &[u8]) -> Self {
+        Self(bytes.try_into().unwrap_or_default())
+    }
+}
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,17 +27,19 @@ impl fmt::Display for KeyId {
 }
 
 /// A public key. As text, it is what `minisign -P` takes: `RWQ…`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct PublicKey {
-    id: KeyId,
-    key: [u8; 32],
+pub struct PublicKey(minisign::PublicKey);
+
+impl PublicKey {
+    fn id(&self) -> KeyId {
+        KeyId::of(self.0.keynum())
+    }
 }
 
 impl fmt::Display for PublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let data = [PURE, &self.id.0[..], &self.key[..]].concat();
-        f.write_str(&STANDARD.encode(data))
+        f.write_str(&self.0.to_base64())
     }
 }
 
@@ -57,12 +47,10 @@ impl FromStr for PublicKey {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let data = STANDARD.decode(text).unwrap_or_default();
-        if let Some(data) = data.strip_prefix(PURE)
-            && let Some((id, key)) = data.split_first_chunk::<8>()
-            && let Ok(key) = <[u8; 32]>::try_from(key)
+        if let Ok(key) = minisign::PublicKey::from_base64(text)
+            && key.algorithm() == KeyAlgorithm::Ed25519
         {
-            return Ok(Self { id: KeyId(*id), key });
+            return Ok(Self(key));
         }
         Err(InvalidValue(message!(
             "plugin-no-public-key-minisign",
@@ -106,57 +94,20 @@ pub enum SignatureError {
     Wrong(KeyId),
 }
 
-/// The content of a signature file.
-struct Signature {
-    is_hashed: bool,
-    id: KeyId,
-    signature: Vec<u8>,
-    comment: String,
-    /// Minisign's global signature, which covers the file's signature followed by the trusted comment.
-    both: Vec<u8>,
-}
-
-impl Signature {
-    fn parse(text: &str) -> Option<Self> {
-        let mut lines = text.lines().skip(1);
-        let data = STANDARD.decode(lines.next()?).ok()?;
-        let (is_hashed, data) = match data.strip_prefix(HASHED) {
-            Some(data) => (true, data),
-            None => (false, data.strip_prefix(PURE)?),
-        };
-        let (id, signature) = data.split_first_chunk::<8>()?;
-        Some(Self {
-            is_hashed,
-            id: KeyId(*id),
-            signature: signature.to_vec(),
-            comment: lines.next()?.strip_prefix(TRUSTED)?.to_owned(),
-            both: STANDARD.decode(lines.next()?).ok()?,
-        })
-    }
-
-    fn is_by(&self, key: &PublicKey, file: &[u8]) -> bool {
-        let hash = Blake2b512::digest(file);
-        let message = if self.is_hashed { &hash[..] } else { file };
-        let both = [&self.signature[..], self.comment.as_bytes()].concat();
-        let key = UnparsedPublicKey::new(&ED25519, key.key);
-        key.verify(message, &self.signature).is_ok() && key.verify(&both, &self.both).is_ok()
-    }
-}
-
 /// Verifies a file's signature, and returns which of `keys` made it. `signature` is the text of the signature file.
 pub(crate) fn signer(
     keys: &[PublicKey],
     file: &[u8],
     signature: &str,
 ) -> Result<KeyId, SignatureError> {
-    let signature = Signature::parse(signature).ok_or(SignatureError::Damaged)?;
-    let id = signature.id;
-    let key = keys.iter().find(|key| key.id == id);
-    let key = key.ok_or(SignatureError::Stranger(id))?;
-    match signature.is_by(key, file) {
-        true => Ok(id),
-        false => Err(SignatureError::Wrong(id)),
-    }
+    let signature = SignatureBox::from_string(signature).map_err(|_| SignatureError::Damaged)?;
+    let id = KeyId::of(signature.keynum());
+    let key = keys.iter().find(|key| key.id() == id).ok_or(SignatureError::Stranger(id))?;
+    // Old versions of minisign sign the file itself rather than its hash.
+    let (quiet, output, allow_legacy) = (true, false, true);
+    minisign::verify(&key.0, &signature, Cursor::new(file), quiet, output, allow_legacy)
+        .map_err(|_| SignatureError::Wrong(id))?;
+    Ok(id)
 }
 
 /// Why a secret key cannot be used.
@@ -175,61 +126,44 @@ pub enum KeyError {
 /// A secret key that is not encrypted.
 pub struct SecretKey {
     public: PublicKey,
-    pair: Ed25519KeyPair,
+    secret: minisign::SecretKey,
 }
 
 impl SecretKey {
     /// Generates a secret key, and returns the text of its key file. This does not fail in practice.
     pub fn generate() -> Result<Zeroizing<String>, KeyError> {
-        let mut data = Zeroizing::new([0_u8; SECRET_BYTES]);
-        data[..PURE.len()].copy_from_slice(PURE);
-        data[CHECKSUM_TYPE].copy_from_slice(b"B2");
-        rand::fill(&mut data[ID]);
-        rand::fill(&mut data[SEED]);
-        let pair = Ed25519KeyPair::from_seed_unchecked(&data[SEED]);
-        let pair = pair.map_err(|_| KeyError::Damaged)?;
-        data[PUBLIC].copy_from_slice(pair.public_key().as_ref());
-        let data = Zeroizing::new(STANDARD.encode(&data[..]));
-        let text = format!("untrusted comment: secret key for plugins\n{}\n", *data);
-        Ok(Zeroizing::new(text))
+        let pair = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::Ed25519);
+        let text = pair.and_then(|pair| pair.sk.to_box(Some("secret key for plugins")));
+        text.map(|text| Zeroizing::new(text.into_string())).map_err(|_| KeyError::Damaged)
     }
 
     /// Reads the text of a key file.
     pub fn parse(text: &str) -> Result<Self, KeyError> {
+        // The library's reader of key files has the same kind of error for an encrypted key as for a damaged one.
         let line = text.lines().nth(1).unwrap_or_default();
         let data = Zeroizing::new(STANDARD.decode(line).unwrap_or_default());
-        let field = |place: Range<usize>| data.get(place).unwrap_or_default();
-        if field(ENCRYPTION) == b"Sc" {
-            return Err(KeyError::Encrypted);
-        }
-        // Building the key pair fails for a damaged key, because the stored public key must match the one derived from
-        // the seed.
-        if let Ok(pair) = Ed25519KeyPair::from_seed_and_public_key(field(SEED), field(PUBLIC))
-            && let Ok(id) = <[u8; 8]>::try_from(field(ID))
-            && let Ok(key) = <[u8; 32]>::try_from(field(PUBLIC))
-        {
-            let public = PublicKey { id: KeyId(id), key };
-            return Ok(Self { public, pair });
-        }
-        Err(KeyError::Damaged)
+        let secret = minisign::SecretKey::from_bytes(&data).map_err(|_| KeyError::Damaged)?;
+        (!secret.is_encrypted()).ok_or(KeyError::Encrypted)?;
+        (secret.algorithm() == KeyAlgorithm::Ed25519).ok_or(KeyError::Damaged)?;
+        let public =
+            minisign::PublicKey::from_secret_key(&secret).map_err(|_| KeyError::Damaged)?;
+        Ok(Self { public: PublicKey(public), secret })
     }
 
     /// The public key that verifies this key's signatures.
     pub fn public(&self) -> PublicKey {
-        self.public
+        self.public.clone()
     }
 
-    /// Signs a file, and a comment of one line. Returns the text of the signature file.
+    /// Signs a file and a comment. Returns the text of the signature file.
+    ///
+    /// # Panics
+    /// If the comment is not one short line of printable text.
+    #[allow(clippy::expect_used, reason = "the key is not encrypted, and the file is in memory")]
     pub fn sign(&self, file: &[u8], comment: &str) -> String {
-        let signature = self.pair.sign(&Blake2b512::digest(file));
-        let signature: &[u8] = signature.as_ref();
-        let both = self.pair.sign(&[signature, comment.as_bytes()].concat());
-        let data = [HASHED, &self.public.id.0[..], signature].concat();
-        format!(
-            "untrusted comment: signature of a plugin\n{}\n{TRUSTED}{comment}\n{}\n",
-            STANDARD.encode(data),
-            STANDARD.encode(both)
-        )
+        minisign::sign(None, &self.secret, file, Some(comment), Some("signature of a plugin"))
+            .expect("the comment is one printable line")
+            .into_string()
     }
 }
 
@@ -263,15 +197,43 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
     }
 
     #[test]
-    fn signatures_by_minisign_are_accepted_and_ours_are_the_same() {
-        for signature in [SIGNATURE, OLD_SIGNATURE] {
+    fn keys_and_signatures_by_minisign_are_accepted() {
+        let ours = SecretKey::parse(SECRET_KEY).unwrap().sign(FILE, "a 1");
+        for signature in [SIGNATURE, OLD_SIGNATURE, &ours] {
             let signer = signer(&[key()], FILE, signature).unwrap();
             assert_eq!(signer.to_string(), "1E9BECC6CA18631E");
         }
-        let secret = SecretKey::parse(SECRET_KEY).unwrap();
-        let ours = secret.sign(FILE, "timestamp:1700000000\tfile:c.wasm\thashed");
-        let theirs = SIGNATURE.lines().skip(1);
-        assert!(ours.lines().skip(1).eq(theirs), "{ours}");
+    }
+
+    #[test]
+    fn a_key_and_a_signature_by_release_0_5_0_are_accepted() {
+        let component = b"\x00asm\x0d\x00\x01\x00\x05\x03\x01\x01\x00\x0b!\x01\x00\x1bportolan:site/control@0.1.0\x05\x00\x00\x00e\x11portolan:manifest\
+            {\"manifest\":1,\"name\":\"a\",\"version\":\"1\",\"world\":\"portolan:site/site-resource@0.1.0\"}";
+        let secret = "\
+untrusted comment: secret key for plugins
+RWQAAEIyAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAwbWbWyYM67V8I8DrOnv0uo7wxnpVX8hEXv+O7wdGyQ/nVpNIMPQGG/ZZbCwXzRbCYQUzbytbSEPYzpXZ8RBzzyKUu9J5HJkiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
+";
+        let signature = "\
+untrusted comment: signature of a plugin
+RUTBtZtbJgzrtVSLIO3FXjgkinG8r5uZxhScdpLilXLGmH9Ls+SAaJ6jEBuFe8jLepMzo0UyUmfM5/fQf4aKuIUsVF7XfNGVBAM=
+trusted comment: a 1
++kUr0LrSINLa8bcOCCjHRj9Pzaq29qcPj5TBawBYOM36uUJ2dAThK7LbqXB/12hWNaLMA4hSabe0iLz//dwyAw==
+";
+        let public: PublicKey =
+            "RWTBtZtbJgzrtfZZbCwXzRbCYQUzbytbSEPYzpXZ8RBzzyKUu9J5HJki".parse().unwrap();
+        let secret = SecretKey::parse(secret).unwrap();
+        assert_eq!(secret.public(), public);
+        for signature in [signature, &secret.sign(component, "a 1")] {
+            assert_eq!(signer(&[secret.public()], component, signature), Ok(public.id()));
+        }
+    }
+
+    #[test]
+    fn keys_of_another_algorithm_are_refused() {
+        let pair = KeyPair::generate_unencrypted_keypair(KeyAlgorithm::SlhDsa).unwrap();
+        assert!(pair.pk.to_base64().parse::<PublicKey>().is_err());
+        let text = pair.sk.to_box(None).unwrap().into_string();
+        assert_eq!(SecretKey::parse(&text).err(), Some(KeyError::Damaged));
     }
 
     #[test]
@@ -281,21 +243,23 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
             SecretKey::parse(&text).unwrap()
         });
         let public = secret.public();
-        assert_eq!(public.to_string().parse(), Ok(public));
+        assert_eq!(public.to_string().parse(), Ok(public.clone()));
         let signature = secret.sign(FILE, "alidns 0.1.0");
-        let keys = [other.public(), public];
-        assert_eq!(signer(&keys, FILE, &signature), Ok(public.id));
-        let stranger = Err(SignatureError::Stranger(public.id));
+        let keys = [other.public(), public.clone()];
+        assert_eq!(signer(&keys, FILE, &signature), Ok(public.id()));
+        let stranger = Err(SignatureError::Stranger(public.id()));
         assert_eq!(signer(&keys[..1], FILE, &signature), stranger);
         // A different key that copies the id does not verify the signature.
-        let forger = PublicKey { id: public.id, ..other.public() };
-        let wrong = Err(SignatureError::Wrong(public.id));
+        let mut forged = other.public().0.to_bytes();
+        forged[2..10].copy_from_slice(public.0.keynum());
+        let forger = PublicKey(minisign::PublicKey::from_bytes(&forged).unwrap());
+        let wrong = Err(SignatureError::Wrong(public.id()));
         assert_eq!(signer(&[forger], FILE, &signature), wrong);
     }
 
     #[test]
     fn changed_file_or_signature_fails_verification() {
-        let wrong = Err(SignatureError::Wrong(key().id));
+        let wrong = Err(SignatureError::Wrong(key().id()));
         assert_eq!(signer(&[key()], b"A component", SIGNATURE), wrong);
         let (comment, _) = SIGNATURE.split_once('\n').unwrap();
         for at in comment.len()..SIGNATURE.len() {

@@ -292,8 +292,7 @@ impl PluginTrust {
         }
         let known = before.as_ref().map(|before| before.document.digest);
         let included = self.plugins.included_digest(name);
-        let replaces_included =
-            included.is_some_and(|it| it != version.digest());
+        let replaces_included = included.is_some_and(|it| it != version.digest());
         let trusted = match &before {
             // This version is already the trusted one, so keep its stored trust record. Update only
             // `replaces_included`, which says whether the operator prefers it to the version bundled with the program.
