@@ -95,11 +95,6 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
     let refused = dns(member, &import, 2).await;
     assert!(refused.contains("ip.txt: line 2: `198.18.3` is not an address"), "{refused}");
     fs::write(&file, IP2REGION).unwrap();
-    eventually("the group has the feature level", async || {
-        let members = client.get("/api/v1/members").await.json();
-        (members["features"].as_u64() >= Some(2)).then_some(()).ok_or(members)
-    })
-    .await;
     assert!(dns(member, &import, 0).await.contains("has 4 networks"));
 
     let publisher = Stub::new([

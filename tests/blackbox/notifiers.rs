@@ -33,7 +33,7 @@ async fn member(home: &Path, config: &str, components: &[&Path]) -> Daemon {
     member
 }
 
-/// The plugin may still be compiled, and the group may not have its feature level yet.
+/// The plugin may still be compiled.
 async fn set(client: &Client, name: &str, webhook: &Value) {
     eventually("the webhook is set", async || {
         let reply = client.put(&format!("/api/v1/webhooks/{name}"), webhook).await;
@@ -176,7 +176,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
         .await
     };
     assert_eq!(told("[firing] sh refuses connections", 2).await.mentions, ["1007"]);
-    ask(&member, "dns site delete sh").await.done();
+    ask(&member, "site delete sh").await.done();
     assert!(told("[resolved] sh refuses connections", 1).await.mentions.is_empty());
 
     // A robot that has had too much gets nothing more for now.

@@ -21,7 +21,7 @@ use crate::remedies::Remedy;
 /// Longer than the change of a leader that the voters' checks bridge.
 const LONG_STOP: Duration = Duration::from_secs(7);
 
-/// The group may not have its feature level yet.
+/// The group may be electing a leader.
 async fn put(client: &Client, path: &str, body: Value) {
     eventually(&format!("{path} is set"), async || {
         let reply = client.put(&format!("/api/v1/{path}"), &body).await;

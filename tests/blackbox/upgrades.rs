@@ -4,6 +4,7 @@
 //! fixtures` adds the present release; what is there never changes.
 
 mod data;
+mod older;
 mod rolling;
 
 use std::collections::BTreeMap;
@@ -277,11 +278,7 @@ async fn a_group_of_an_earlier_release_takes_settings_only_once_its_file_permits
             unpack(&Path::new(FIXTURES).join(release), daemon.data());
             daemon.start_ready().await;
             let (client, wanted) = (daemon.client(), json!({"private_networks": ["10.0.0.0/8"]}));
-            let reply = eventually("the upgrade is finished", async || {
-                let reply = client.put("/api/v1/settings", &wanted).await;
-                if reply.body.contains("finish the upgrade") { Err(reply.body) } else { Ok(reply) }
-            })
-            .await;
+            let reply = client.put("/api/v1/settings", &wanted).await;
             assert_eq!(reply.status, status, "{release}: {}", reply.body);
             assert_eq!(reply.body.contains("group_settings = true"), status == 409);
         }

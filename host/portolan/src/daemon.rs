@@ -242,6 +242,7 @@ async fn start(
         limits: config.limits.clone(),
         tls,
         registry: registry.clone(),
+        awaits_level_check: false,
     };
     // Loading the member's data blocks its thread. Do it on this thread, not on the store's runtime, which must stay
     // free to tell HTTP clients that the daemon is starting.

@@ -48,6 +48,7 @@ impl Node {
             limits: Limits::default(),
             tls: Tls::default(),
             registry: registry.clone(),
+            awaits_level_check: false,
         };
         let member = start_member(options).await?;
         let hang_up = Arc::new(Notify::new());

@@ -46,6 +46,7 @@ impl Node {
             limits: Limits::default(),
             tls: tls.clone(),
             registry: prometheus::Registry::new(),
+            awaits_level_check: false,
         })
         .await?;
         let listener = tokio::spawn(listen(listener, tls, member.clone()));

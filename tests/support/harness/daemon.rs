@@ -216,6 +216,11 @@ impl Daemon {
         self.id
     }
 
+    /// The port that it listens on.
+    pub fn port(&self) -> &Port {
+        &self.port
+    }
+
     /// The address that it listens on.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port.number())

@@ -46,6 +46,7 @@ impl InProcess {
             limits: Limits::default(),
             tls: Tls::default(),
             registry: prometheus::Registry::new(),
+            awaits_level_check: false,
         };
         // The last tasks of a member that has just stopped may still have its log.
         let opened = eventually("the log is free", async || {

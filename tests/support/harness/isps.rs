@@ -126,13 +126,8 @@ impl Isps {
     }
 
     async fn put(&self, path: &str, body: Value) {
-        // A new group refuses new fields for a moment, until it has its feature level.
-        eventually(&format!("{path} is stored"), async || {
-            let reply = self.client().put(&format!("/api/v1/dns/{path}"), &body).await;
-            assert!(matches!(reply.status, 200 | 201 | 503), "{path}: {}", reply.body);
-            (reply.status != 503).then_some(()).ok_or(reply.body)
-        })
-        .await;
+        let reply = self.client().put(&format!("/api/v1/dns/{path}"), &body).await;
+        assert!(matches!(reply.status, 200 | 201), "{path}: {}", reply.body);
     }
 
     async fn create_sites(&self) {

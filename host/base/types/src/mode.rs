@@ -59,12 +59,6 @@ pub struct ModeChange {
     pub mode: Mode,
 }
 
-/// The error for choosing watch-only mode before all members are upgraded. A member of an earlier release could still
-/// become the leader.
-pub fn needs_upgrade() -> Message {
-    message!("mode-needs-upgrade", "the mode `watch` needs all members to be upgraded")
-}
-
 /// Formats a duration as seconds with one decimal, such as `1.4`, for the reports of watch mode.
 pub fn seconds(time: Duration) -> String {
     format!("{:.1}", time.as_secs_f64())

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::Txn;
 use portolan_consensus::documents::until_settled;
-use portolan_consensus::{Feature, Txn};
 use portolan_dns::{BindingName, Desired, DomainName, RecordKey, TextFilter, ZoneName, at_name};
 use portolan_steering::changes::Recorder;
 use portolan_steering::{EditOptions, RefusalView, ZoneDraft};
@@ -119,8 +119,7 @@ impl Adoption {
                 );
                 return Err(SteeringError::NotFound(reason).into());
             }
-            let can_pause = self.store().member.has_feature(Feature::AddressHealth);
-            let mut selection = Selection::of(&drafts, !names.is_empty(), can_pause);
+            let mut selection = Selection::of(&drafts, !names.is_empty());
             selection.prove(&mut drafts).await?;
             let (first, proposer) = (&drafts[0], proposer(&self.snapshot().await?));
             let (added_to, managed) = at_first.get_or_init(|| (added_to, selection.managed));

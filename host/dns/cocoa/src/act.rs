@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::documents::{encode, until_settled};
-use portolan_consensus::{Consistency, Feature, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_dns::BindingName;
 use portolan_steering::{EventKind, Steering, SteeringError};
 use portolan_types::{Joined as _, Message, message, now_ms};
@@ -99,9 +99,7 @@ async fn apply_changes(
     for service in &desired.services {
         let before = snapshot.services.get(&service.name).cloned();
         if before.as_ref().map(|it| &it.document) != Some(service) {
-            let mut service = service.clone();
-            service.update_only &= steering.member().has_feature(Feature::AddressHealth);
-            steering.catalogue.services.replace(before, service).await?;
+            steering.catalogue.services.replace(before, service.clone()).await?;
             changed = true;
         }
     }

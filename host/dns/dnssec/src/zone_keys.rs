@@ -36,7 +36,7 @@ pub struct ZoneKeys {
     /// answer with the records of the current phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) until_ms: Option<u64>,
-    /// When the wait until `until_ms` began. Stored from feature level 5.
+    /// When the wait until `until_ms` began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
     /// The name servers to ask for the zone's DS records. They replace the parent zone's servers in the public DNS.

@@ -100,15 +100,6 @@ impl Owners {
         })
     }
 
-    /// Clears the two lists that health checks produce for single addresses: those left out of DNS records, and those
-    /// admitted to them. Each ISP line's record then gets all addresses of the sites that serve the line.
-    pub fn leave_nothing_out(&mut self) {
-        for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
-            owner.left_out.clear();
-            owner.admitted.clear();
-        }
-    }
-
     /// Performs a manual fail-back: lets recovered sites take their ISP lines back at the next assignment of lines.
     /// `only` limits this to one line. Returns those sites, by line. A site that is still down needs another fail-back
     /// later.

@@ -151,7 +151,7 @@ impl DomainName {
     }
 
     /// Whether all labels of the name are those of host names, services (`_sip`), classless reverse zones or wildcards.
-    /// Plugins, and releases up to 0.2.0, support no other labels.
+    /// Plugins support no other labels.
     pub fn is_plain(&self) -> bool {
         let mut labels = self.0.split('.').enumerate();
         labels.all(|(position, label)| check_label(label, position == 0).is_ok())

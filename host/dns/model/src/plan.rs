@@ -25,7 +25,7 @@ pub struct Desired {
     pub values: Vec<RecordValue>,
     /// Whether an unmanaged set that exists in its place may be adopted.
     pub adopt: bool,
-    /// The attributes that an operator has set for all records of the set. Stored from feature level 4.
+    /// The attributes that an operator has set for all records of the set.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
     /// The provider-specific attributes (such as a proxy flag or comment) that each value inherits from earlier

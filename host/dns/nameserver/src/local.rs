@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use portolan_consensus::documents::{
     DocumentError, Documents, LostRace, Stored, decode, encode, until_settled,
 };
-use portolan_consensus::{Consistency, Error, Feature, Member, Scan, Space, Txn};
+use portolan_consensus::{Consistency, Error, Member, Scan, Space, Txn};
 use portolan_dns::{
     Caps, Change, DnsProvider, DomainName, Features, Line, LineCode, Outcome, PerItem,
     ProviderError, RecordKey, RecordPage, RecordSet, RecordType, Zone, ZoneName, ZonePage,
@@ -348,18 +348,7 @@ impl DnsProvider for Local {
         zone: &ZoneName,
         desired: &[RecordSet],
     ) -> Result<PerItem<RecordSet>, ProviderError> {
-        let is_upgraded = self.member.has_feature(Feature::ZoneContents);
-        let normal = |set: &RecordSet| match set.key.rtype.as_str() {
-            "NS" if !set.key.name.is_apex(zone) => apply::normal(zone, set),
-            rtype @ ("NS" | "DNAME" | "DNSKEY") if !is_upgraded => {
-                Err(ProviderError::Unsupported(message!(
-                    "local-needs-release-all-members",
-                    "`{rtype}` needs this release on all members; finish the upgrade, and try again"
-                )))
-            }
-            _ => apply::normal(zone, set),
-        };
-        Ok(desired.iter().map(normal).collect())
+        Ok(desired.iter().map(|set| apply::normal(zone, set)).collect())
     }
 
     async fn apply(

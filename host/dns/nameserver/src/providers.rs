@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use portolan_consensus::{Feature, Member};
+use portolan_consensus::Member;
 use portolan_dns::{ConnectError, DnsProvider, Providers, UnsealedBinding};
 use portolan_networks::LineTable;
 use portolan_types::{Message, message};
@@ -67,18 +67,8 @@ impl Providers for LocalProviders {
                 ),
             });
         }
-        let names_keys = binding.settings.get("tsig").is_some();
         let settings = Settings::parse(binding.settings)?;
         BindingKeys::new(&settings.tsig, &binding.credentials)?;
-        if names_keys && !self.member.has_feature(Feature::TransferKeys) {
-            return Err(ConnectError::Refused {
-                at: "settings.tsig".to_owned(),
-                message: message!(
-                    "dns-can-set-once-all-members",
-                    "can be set once all members run this version"
-                ),
-            });
-        }
         let local = Local::new(self.member.clone(), settings, self.files.clone());
         Ok(Arc::new(local))
     }

@@ -62,8 +62,7 @@ impl fmt::Display for ZoneCopy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
     pub binding: BindingName,
-    /// The number that identifies this provider's copy of the zone in store keys. Numbers other than 0 are used only
-    /// once all members support feature level 2.
+    /// The number that identifies this provider's copy of the zone in store keys.
     #[serde(default, skip_serializing_if = "is_first")]
     pub slot: u8,
 }
@@ -86,7 +85,7 @@ pub struct Serves {
     /// The provider that has served the zone longest. API responses that name only one provider name this one.
     #[serde(flatten)]
     pub first: CopyHolder,
-    /// The other providers that serve the zone. Empty until all members support feature level 2.
+    /// The other providers that serve the zone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<CopyHolder>,
 }

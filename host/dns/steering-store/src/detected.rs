@@ -17,8 +17,7 @@ use crate::SteeringSnapshot;
 pub struct DetectedAddresses {
     /// The detected addresses of each family.
     pub known: BTreeMap<Family, KnownAddresses>,
-    /// The host name from which the leader resolved the addresses. Stored only once all members support feature level
-    /// 2.
+    /// The host name from which the leader resolved the addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<DomainName>,
 }

@@ -36,14 +36,12 @@ pub struct Binding {
     /// How many calls may be sent per second, if it differs from the members' configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<NonZeroU32>,
-    /// How the provider's zones are verified at their name servers. Stored only once all members support feature level
-    /// 2.
+    /// How the provider's zones are verified at their name servers.
     #[serde(default, skip_serializing_if = "VerifySettings::is_default")]
     pub verify: VerifySettings,
     /// The credentials by name, each sealed with the cluster key and encoded in base64.
     pub credentials: BTreeMap<String, String>,
-    /// How to connect to the provider's API. This field, `proxy_login` and `client_key` are stored only once all
-    /// members support feature level 2.
+    /// How to connect to the provider's API.
     #[serde(flatten)]
     pub access: Access,
     /// `USER:PASSWORD` for the provider's proxy, sealed like a credential.
@@ -68,7 +66,7 @@ impl Binding {
 /// change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneRecords {
-    /// The approximate number of record sets, kept for members of older releases. `SteeringStore::count_sets` is exact.
+    /// The approximate number of record sets, which the audit log shows. `SteeringStore::count_sets` is exact.
     #[serde(default)]
     pub count: usize,
     /// The zone's desired record sets in the old storage format 1. The current format stores them in [`DesiredSets`].
@@ -110,7 +108,7 @@ pub struct ProviderDelay {
 pub struct ApplyRequest {
     /// When the request was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// The provider to reconcile, or `None` for all providers. Set only once all members support feature level 2.
+    /// The provider to reconcile, or `None` for all providers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use bytes::Bytes;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode};
-use portolan_consensus::{Feature, Space, Txn};
+use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, RecordData, RecordKey, ZoneName};
 use portolan_types::{Document, Message, Revision, is_ahead, message, now_ms};
 use schemars::JsonSchema;
@@ -47,7 +47,7 @@ pub struct History {
     /// The changes, oldest first; at most [`History::MAX_ENTRIES`].
     pub entries: VecDeque<HistoryEntry>,
     /// The old record values that resolvers may still have cached, including those of changes that have dropped out of
-    /// `entries`. Stored only once all members support feature level 3.
+    /// `entries`.
     #[serde(default, skip_serializing_if = "FormerAnswers::is_empty")]
     pub former_answers: FormerAnswers,
 }
@@ -215,8 +215,8 @@ impl<'a> ZoneHistories<'a> {
     }
 
     /// Returns the old record values of a zone that resolvers may still have cached. It reads the stored list of such
-    /// values, and also scans the zone's history. The scan is needed because older releases, and sites without a
-    /// quorum, do not update that list.
+    /// values, and also scans the zone's history. The scan is needed because sites without a quorum do not update
+    /// that list, and old data may lack it.
     pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
         let stored = self.store.load::<History>(&keys::history(zone), Stale).await?;
         let mut history = stored.map(|it| it.document).unwrap_or_default();
@@ -251,9 +251,6 @@ impl<'a> ZoneHistories<'a> {
         history.correct_clock(now_ms());
         change(&mut history);
         history.former_answers.expire(now_ms());
-        if !self.store.member.has_feature(Feature::Evidence) {
-            history.former_answers = FormerAnswers::default();
-        }
         let txn = txn.guard(Space::Steering, key.as_str(), revision);
         Ok(txn.put(Space::Steering, key, history.encode()))
     }

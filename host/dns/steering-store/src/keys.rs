@@ -5,29 +5,29 @@
 //! | `provider/<name>` | `Binding` | operators |
 //! | `serves/<zone>` | `Serves`: the bindings that serve the zone | with the binding |
 //! | `zone/<zone>` | `ZoneRecords`: that the zone has desired records, and how many | operators |
-//! | `watched/<zone>` | `WatchedZone`: that Portolan only watches the zone; from feature level 4 | operators |
-//! | `restored/<zone>` | `RestoredZone`: that Portolan yields the zone to another writer; from feature level 4 | `portolan restore` |
+//! | `watched/<zone>` | `WatchedZone`: that Portolan only watches the zone | operators |
+//! | `restored/<zone>` | `RestoredZone`: that Portolan yields the zone to another writer | `portolan restore` |
 //! | `wanted/<zone>/<name>` | `DesiredSets`: the desired record sets at a name | operators |
 //! | `ours/<copy>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
-//! | `attributes/<copy>/<name>` | `AttributesAt`: the attributes that records have or had; from feature level 4 | the leader |
-//! | `client-ttl/<zone>/<name>` | `ClientTtls`: how long the clients of a service keep an answer; from feature level 4 | the leader |
+//! | `attributes/<copy>/<name>` | `AttributesAt`: the attributes that records have or had | the leader |
+//! | `client-ttl/<zone>/<name>` | `ClientTtls`: how long the clients of a service keep an answer | the leader |
 //! | `history/<zone>` | `History`: the last changes at the providers | the leader, and the members of sites in survivor mode |
-//! | `change/<zone>/<time>-<random>`, `change-part/…`, `change-start/<zone>` | what people changed; kept by steering's `changes`, from feature level 2 | with each change; the leader deletes them |
+//! | `change/<zone>/<time>-<random>`, `change-part/…`, `change-start/<zone>` | what people changed; kept by steering's `changes` | with each change; the leader deletes them |
 //! | `status/<copy>` | `ZoneStatus`: the state of the zone at one provider | the leader |
-//! | `findings/<copy>` | `Findings`: the names that are not answered as desired; from feature level 2 | the leader |
+//! | `findings/<copy>` | `Findings`: the names that are not answered as desired | the leader |
 //! | `site/<code in lower case>` | `Site` | operators |
 //! | `service/<name>` | `Service` | operators |
 //! | `zone-services/<zone>` | `ZoneServices`: that a service has, or had, records there | with the service |
 //! | `services-at/<zone>/<name>` | `ServicesAt`: the services that have records at a name | with the service |
 //! | `owners/<service>` | `Owners`: who serves its lines | the leader |
-//! | `figures/<service>` | `Figures`: the demand of its lines and the load of its sites; from feature level 2 | operators |
-//! | `policy/<service>` | `PolicyStatus`: the failure or the warnings of its policy; from feature level 2 | the leader |
-//! | `evacuation` | `EvacuatedSite`: the site that is or was out of service; from feature level 2 | the leader |
-//! | `masters/<namespace>/<cluster>` | `MasterSites`: where the masters of a followed cluster are; from feature level 2 | the leader |
-//! | `delay/<provider>` | `ProviderDelay`: how long a change took until it was answered; from feature level 2 | the leader |
+//! | `figures/<service>` | `Figures`: the demand of its lines and the load of its sites | operators |
+//! | `policy/<service>` | `PolicyStatus`: the failure or the warnings of its policy | the leader |
+//! | `evacuation` | `EvacuatedSite`: the site that is or was out of service | the leader |
+//! | `masters/<namespace>/<cluster>` | `MasterSites`: where the masters of a followed cluster are | the leader |
+//! | `delay/<provider>` | `ProviderDelay`: how long a change took until it was answered | the leader |
 //! | `verdict/<target>` | `Verdict`: whether a target is up | the leader |
-//! | `line-verdicts/<target>` | `LineVerdicts`: which lines reach a target, and how fast; from feature level 2 | the leader |
-//! | `line-history/<line>/<site>` | `LineHistory`: a day of latencies and outages; from feature level 2 | the leader |
+//! | `line-verdicts/<target>` | `LineVerdicts`: which lines reach a target, and how fast | the leader |
+//! | `line-history/<line>/<site>` | `LineHistory`: a day of latencies and outages | the leader |
 //! | `presence/<code in lower case>` | `DetectedAddresses`: the detected or resolved addresses of a site | the leader for a host name, otherwise its member or its router |
 //! | `survivor/<zone>` | `MergedActions`: what sites did without a quorum | those sites' members |
 //! | `apply/<zone>`, `apply/` | `ApplyRequest`: start a round now, of one zone or of all | operators |

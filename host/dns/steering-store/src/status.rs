@@ -56,7 +56,7 @@ pub struct RecordTrouble {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
     /// Whether only the records' comments or tags are missing at the provider, so that clients still get the desired
-    /// answers. Set only once all members support feature level 4.
+    /// answers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_texts: bool,
 }

@@ -1,10 +1,10 @@
 //! The zones that Portolan only watches.
 
 use portolan_consensus::documents::{encode, until_settled};
-use portolan_consensus::{Consistency, Feature, Member, Space, Txn};
+use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_dns::{RecordKey, ZoneName, cannot_coexist};
 use portolan_lines::wildcard_cnames;
-use portolan_types::mode::{Mode, needs_upgrade};
+use portolan_types::mode::Mode;
 use portolan_types::{Document, Message, Revision, message, now_ms};
 use serde::{Deserialize, Serialize};
 
@@ -57,10 +57,7 @@ impl SteeringStore {
                 return Ok(());
             }
             Mode::Manage => Txn::new().delete(Space::Steering, key),
-            Mode::Watch if self.member.has_feature(Feature::Watching) => {
-                Txn::new().put(Space::Steering, key, encode(&WatchedZone {}))
-            }
-            Mode::Watch => return Err(SteeringError::Conflict(needs_upgrade())),
+            Mode::Watch => Txn::new().put(Space::Steering, key, encode(&WatchedZone {})),
         };
         if mode == Mode::Manage && stored.is_some() {
             until_settled(|| Box::pin(self.release_undeclared(zone))).await?;

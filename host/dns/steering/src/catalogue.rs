@@ -15,10 +15,8 @@ mod sites;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::{Feature, Member};
 use portolan_plugins::Adopter;
-use portolan_steering_store::{SteeringError, SteeringStore};
-use portolan_types::message;
+use portolan_steering_store::SteeringStore;
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
 pub use self::bindings::{GRANT_FIELDS, changed_grant};
@@ -81,24 +79,5 @@ impl Catalogue {
                 connections: Arc::clone(connections),
             },
         }
-    }
-}
-
-/// Refuses a request field while some members run an older release that cannot read it.
-fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
-    let feature = match field {
-        "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
-        "follow_resource" | "target.resource" => Feature::SiteResources,
-        "accepted_differences" | "check.headers" => Feature::Watching,
-        "name" => Feature::ZoneContents,
-        "attributes" => Feature::RecordAttributes,
-        _ => Feature::AddressHealth,
-    };
-    match is_set && !member.has_feature(feature) {
-        true => Err(SteeringError::Unavailable(message!(
-            "dns-needs-release-all-members",
-            "`{field}` needs this release on all members; finish the upgrade, and try again"
-        ))),
-        false => Ok(()),
     }
 }

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::encode;
-use portolan_consensus::{Feature, Space, Txn};
+use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, ServiceName, ZoneName};
 use portolan_steering_store::{
     ActiveCopy, ApplyRequest, Scope, ServicesAt, SteeringError, SteeringOptions, SteeringStore,
@@ -167,11 +167,7 @@ impl Reconciler {
         };
         let mut plans: Vec<PlanView> = self.plans_for(zone, provider, true).await?.collect().await;
         plans.retain(|plan| !self.store.is_watched(&plan.zone));
-        let is_stored = self.store.member.has_feature(Feature::Mirrors);
-        let asked = ApplyRequest {
-            at_ms: now_ms(),
-            provider: keys::provider_filter(provider.filter(|_| is_stored))?,
-        };
+        let asked = ApplyRequest { at_ms: now_ms(), provider: keys::provider_filter(provider)? };
         let txn = Txn::new().put(Space::Steering, key, encode(&asked));
         self.store.commit(txn).await?;
         Ok(plans)

@@ -32,9 +32,6 @@ const MAX_PATH: usize = 512;
 /// `REMEMBERED` is how many exports are remembered for this comparison.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 const REMEMBERED: usize = 1_024;
-/// The group's feature level (the version of the stored formats that all members can read) from which audit entries
-/// have the fields `query` and `changes`.
-const DETAILS_LEVEL: u32 = 2;
 
 /// The queue of audit entries that have not been stored yet.
 pub(crate) struct AuditLog {
@@ -201,9 +198,6 @@ impl Access {
             };
             batch.push(self.stamped(entry, ""));
         }
-        if self.member.feature_level().level < DETAILS_LEVEL && self.member.addresses().len() > 1 {
-            batch.iter_mut().for_each(move_details_to_note);
-        }
         let txn = batch.iter().fold(Txn::new(), |txn, entry| {
             txn.put(Space::System, format!("{PREFIX}{}", entry.id), encode(entry))
         });
@@ -228,16 +222,6 @@ fn bounded(entry: AuditEntry) -> AuditEntry {
         query: entry.query.map(|it| cut(without_secrets(&it), MAX_PATH)),
         ..entry
     }
-}
-
-/// Moves an entry's query and changes into its note, for a group with older members that would not show those fields.
-fn move_details_to_note(entry: &mut AuditEntry) {
-    let query = entry.query.take().map(|query| format!("?{query}"));
-    let parts = [entry.note.take(), query, entry.summary()];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
-    entry.note = (!parts.is_empty()).then(|| parts.join("; "));
-    entry.changes.clear();
-    entry.changes_left_out = 0;
 }
 
 /// Drops listed changes from audit entries that exceed the store's size limit for values. Returns whether any entry was

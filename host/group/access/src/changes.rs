@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use portolan_consensus::documents::{
     DocumentError, Stored, check_revision, guarded_put, until_settled,
 };
-use portolan_consensus::{Consistency, Error as StoreError, Feature, Revision, Space, Txn};
+use portolan_consensus::{Consistency, Error as StoreError, Revision, Space, Txn};
 use portolan_types::{message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -282,10 +282,6 @@ impl Access {
         check_name(name)?;
         refuse_built_in(name)?;
         role.check().map_err(|(at, message)| AccessError::invalid(at, message))?;
-        let has_sites = role.rules.iter().any(|it| it.scope == Scope::Sites);
-        if has_sites && !self.member.has_feature(Feature::Evacuations) {
-            return Err(AccessError::Upgrading);
-        }
         let key = format!("{ROLES}{name}");
         let set = until_settled(|| async {
             // Make the write conditional on the role's current revision, so that the audit log shows the version of the

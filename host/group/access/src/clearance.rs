@@ -52,6 +52,9 @@ pub enum ClearanceError {
     )]
     #[message("access-member-heard-no-leader-more", number)]
     NoLeader(u64),
+    /// This member has no leader, because the upgrade of its group is unfinished.
+    #[error(transparent)]
+    Store(StoreError),
 }
 
 /// The authorization of one request, based on this member's cached tokens and roles. The request's writes succeed only
@@ -88,12 +91,16 @@ impl Clearance {
     ///
     /// # Errors
     /// [`ClearanceError::NoLeader`], after waiting as long as any write waits for an election.
+    /// [`ClearanceError::Store`] at once, if an unfinished upgrade is the reason.
     pub async fn wait_for_leader(&self) -> Result<(), ClearanceError> {
         let member = &self.access.member;
         let (_, (_, election_ms)) = member.timing();
         let trusted = TRUSTED_FOR.max(Duration::from_millis(election_ms));
         let began = Instant::now();
         while !member.leadership().borrow().is_self && !member.hears_leader(trusted) {
+            if let Some(error) = member.unfinished_upgrade() {
+                return Err(ClearanceError::Store(error));
+            }
             if began.elapsed() > LEADER_WAIT {
                 return Err(ClearanceError::NoLeader(trusted.as_secs()));
             }

@@ -97,12 +97,6 @@ pub enum AccessError {
     /// The change conflicts with existing tokens or roles.
     #[error("{0}")]
     Conflict(Message),
-    /// The role uses a scope that a member of an older release could not read.
-    #[error(
-        "the scope `sites` needs this release on all members; finish the upgrade, and try again"
-    )]
-    #[message("access-scope-sites-needs-release-all")]
-    Upgrading,
     /// The store refused or did not answer.
     #[error(transparent)]
     Document(#[from] DocumentError),
@@ -114,7 +108,6 @@ impl AccessError {
             Self::Invalid { .. } => ErrorKind::Invalid,
             Self::NotFound(_) => ErrorKind::NotFound,
             Self::Conflict(_) => ErrorKind::Conflict,
-            Self::Upgrading => ErrorKind::Unavailable,
             Self::Document(error) => error.kind(),
         }
     }

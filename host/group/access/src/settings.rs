@@ -168,12 +168,6 @@ impl Settings {
         expected: Option<Revision>,
     ) -> Result<(GroupSettings, Revision), AccessError> {
         wanted.check()?;
-        if !self.member.has_feature(Feature::GroupSettings) {
-            return Err(AccessError::Conflict(message!(
-                "settings-need-upgrade",
-                "the settings of the group need this release on all members; finish the upgrade, and try again"
-            )));
-        }
         let stored = &wanted.as_stored();
         let (followers, ignored_by) = self.ask_members().await;
         let shown = GroupSettings { ignored_by, ..stored.clone() };

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::{Error, Feature, Member, State};
+use portolan_consensus::{Error, Member, State};
 use portolan_types::{Message, ToMessage as _, now_ms};
 use prometheus::{IntGauge, Registry};
 use serde::{Deserialize, Serialize};
@@ -113,8 +113,7 @@ impl Backups {
     /// [`Backup::of`].
     pub async fn begin(&self) -> Result<Backup, Error> {
         let backup = Backup::of(&self.member).await?;
-        let list = self.attachments.get().filter(|_| self.member.has_feature(Feature::Attachments));
-        let files = list.map(|list| list(backup.contents.state())).unwrap_or_default();
+        let files = self.attachments.get().map_or_default(|list| list(backup.contents.state()));
         Ok(backup.with_files(files))
     }
 

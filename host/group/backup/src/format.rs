@@ -18,7 +18,7 @@
 //! The rows of a backup are sorted by space and key. Their values are copied from the store unchanged, so secrets are
 //! still sealed with the cluster key.
 //!
-//! From feature level 4 on, attached files follow as further rows of the space `plugins`. Each such row holds the next
+//! Attached files follow as further rows of the space `plugins`. Each such row holds the next
 //! piece of a file, under the key `attachment/NAME`.
 
 use std::collections::BTreeMap;

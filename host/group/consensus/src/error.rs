@@ -315,8 +315,8 @@ pub enum Error {
     },
     /// Two members whose releases are too far apart.
     #[error(
-        "member {id} and the one that calls it have no protocol in common: {called}, and {caller}. Upgrade members \
-         from one release to the next, without leaving one out"
+        "member {id} and the one that calls it have no protocol in common: {called}, and {caller}. Stop all \
+         members, and start them all with the newer release"
     )]
     #[message("group-member-one-calls-no-protocol")]
     NoCommonProtocol {
@@ -358,6 +358,37 @@ pub enum Error {
     DiskFull {
         /// The member whose disk is full.
         id: MemberId,
+    },
+    /// The calling member is older than the called member's previous release. The caller does not know this error, and
+    /// shows its text.
+    #[error(
+        "member {id} runs portolan {release}, and portolan {caller} is too old for a group with it. Stop all members, \
+         and start them all with portolan {release}. To go back instead, start the upgraded members with their old \
+         program; that works until all have been upgraded"
+    )]
+    #[message("group-caller-too-old")]
+    CallerTooOld {
+        /// The member that was called.
+        id: MemberId,
+        /// The release of the called member.
+        release: String,
+        /// The release of the calling member.
+        caller: String,
+    },
+    /// The group's feature level is older than the previous release, and cannot rise. Nothing was changed.
+    #[error(
+        "the upgrade from portolan {from} is unfinished, and portolan {to} serves only stale reads until all members \
+         run it: {members}. Start every member with portolan {to}, or remove one that is gone for good with `portolan \
+         member delete`. To go back instead, start the upgraded members with their old program"
+    )]
+    #[message("group-upgrade-unfinished")]
+    UpgradeUnfinished {
+        /// The release of the group's feature level.
+        from: String,
+        /// The release of this member.
+        to: String,
+        /// Which members are missing or too old.
+        members: Message,
     },
 }
 
@@ -549,12 +580,12 @@ pub enum StartError {
         /// The address of the group.
         addr: String,
     },
-    /// The group refused the invitation.
+    /// The group refused the invitation, or its release does not work with this daemon's.
     #[error("the group at {addr} does not accept this member: {reason}")]
     NotInvited {
         /// The address at which this member asked to join the group.
         addr: String,
-        /// The group's reason for refusing the invitation.
+        /// Why the daemon cannot join.
         reason: Message,
     },
     /// The daemon at the address does not belong to the group that issued the invitation.

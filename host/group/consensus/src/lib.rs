@@ -14,7 +14,7 @@
 //! | `clock` | compares the members' clocks, and sets the time that this one goes by | |
 //! | `election` | heartbeats, eligibility, transfer of leadership | |
 //! | `history` | detects old copies of a data directory | |
-//! | `upgrade` | lets two releases work together | [`Versions`], [`Feature`] |
+//! | `upgrade` | lets two releases work together, and holds older groups still | [`Versions`], [`Feature`] |
 //! | `monitor` | metrics, and the view of the group | [`GroupView`], [`MetricsView`] |
 //! | `peers` | messages between members | [`Member::ask`], [`Member::serve_peer`] |
 //! | `transport` | frames over a connection to another member | |

@@ -28,6 +28,9 @@ pub struct Options {
     pub tls: Tls,
     /// The Prometheus registry for this member's metrics.
     pub registry: prometheus::Registry,
+    /// Whether the group stays at the previous release's feature level until
+    /// [`Member::check_before_raising_level`](crate::Member::check_before_raising_level) has been called.
+    pub awaits_level_check: bool,
 }
 
 /// What a member with an empty data directory does. With data, it rejoins its group by itself.

@@ -25,6 +25,7 @@ pub fn options(data: &Path) -> Options {
         limits: Limits::default(),
         tls: Tls::default(),
         registry: Registry::new(),
+        awaits_level_check: false,
     }
 }
 

@@ -58,8 +58,7 @@ pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     }
 }
 
-/// The mode (`manage` or `watch`) to store for a hook or a site resource after a request. `manage` is stored as `None`,
-/// which earlier releases can read.
+/// The mode (`manage` or `watch`) to store for a hook or a site resource after a request. `manage` is stored as `None`.
 fn stored_mode(requested: Option<Mode>, before: Option<Mode>) -> Option<Mode> {
     requested.or(before).filter(|mode| *mode == Mode::Watch)
 }

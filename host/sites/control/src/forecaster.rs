@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::{Feature, Member};
+use portolan_consensus::Member;
 use portolan_site_model::{
     AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
     Layout, Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
@@ -188,9 +188,7 @@ impl Forecaster {
     /// layout that it used.
     pub(crate) async fn locate(&self) -> Result<Arc<Layout>, SitesError> {
         let layout = self.traffic.layout().await?;
-        if self.member.has_feature(Feature::Evidence) {
-            self.data.locate(&layout.book).await?;
-        }
+        self.data.locate(&layout.book).await?;
         Ok(layout)
     }
 

@@ -76,7 +76,6 @@ impl Plans {
         request: &PlanRequest,
     ) -> Result<PlanView, SitesError> {
         request.check(site, direction)?;
-        self.store.check_upgraded()?;
         let first = self.draft(site, direction, request).await?.progress;
         self.forecaster.check_known(&first.plan.scenario, &first.state).await?;
         first.admit()?;

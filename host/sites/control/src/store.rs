@@ -4,11 +4,10 @@ use std::collections::HashMap;
 
 use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
-use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
+use portolan_consensus::{Member, Revision, Space, Txn, Watch};
 use portolan_site_model::{
     Forecast, Plan, PlanState, Readiness, SiteChange, SitesError, is_same_site,
 };
-use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
 
@@ -67,40 +66,6 @@ impl SiteStore {
         Self { documents: Documents::new(member.clone(), SPACE), member }
     }
 
-    pub(crate) fn is_upgraded(&self) -> bool {
-        self.member.has_feature(Feature::Evacuations)
-    }
-
-    pub(crate) fn check_upgraded(&self) -> Result<(), SitesError> {
-        match self.is_upgraded() {
-            true => Ok(()),
-            false => Err(SitesError::Conflict(message!(
-                "site-moving-sites-needs-all-members",
-                "moving sites needs all members to be upgraded"
-            ))),
-        }
-    }
-
-    /// Fails unless every member's release supports two features: site resources, and hooks that are triggered outside
-    /// evacuation and return plans.
-    pub(crate) fn check_resources_known(&self, field: &str) -> Result<(), SitesError> {
-        match self.member.has_feature(Feature::SiteResources) {
-            true => Ok(()),
-            false => Err(SitesError::Unavailable(message!(
-                "dns-needs-release-all-members",
-                "`{field}` needs this release on all members; finish the upgrade, and try again"
-            ))),
-        }
-    }
-
-    /// Fails if a hook or a site resource is set to watch-only mode while some member does not support that mode.
-    pub(crate) fn check_mode(&self, mode: Option<Mode>) -> Result<(), SitesError> {
-        match mode != Some(Mode::Watch) || self.member.has_feature(Feature::Watching) {
-            true => Ok(()),
-            false => Err(SitesError::Conflict(needs_upgrade())),
-        }
-    }
-
     /// The documents below a prefix, by the rest of their keys.
     pub(crate) async fn named<D: Document>(
         &self,
@@ -108,18 +73,6 @@ impl SiteStore {
     ) -> Result<Vec<(String, Stored<D>)>, SitesError> {
         let all = self.documents.list(prefix, Consistency::Stale).await?;
         all.into_iter().map(|(name, stored)| Ok((name, stored?))).collect()
-    }
-
-    /// Whether the results of failover precondition checks may be stored in the predictions and reports for sites. That
-    /// requires every member to run a release that can read them.
-    pub(crate) fn keeps_evidence(&self) -> bool {
-        self.member.has_feature(Feature::Evidence)
-    }
-
-    /// Whether every member's release supports the readiness tests added in feature level 4: fetching web pages,
-    /// connecting to other members' ports, and health checks with credentials.
-    pub(crate) fn has_client_trials(&self) -> bool {
-        self.member.has_feature(Feature::Watching)
     }
 
     /// When a site's last successful, unforced evacuation ended, in milliseconds since 1970.
@@ -141,12 +94,6 @@ impl SiteStore {
 
     /// A transaction that stores the forecast of a site's move plan.
     pub(crate) fn put_forecast(&self, id: u64, mut forecast: Forecast) -> Txn {
-        if !self.keeps_evidence() {
-            (forecast.dependencies, forecast.unknowable) = Default::default();
-        }
-        if !self.has_client_trials() {
-            forecast.dependencies.iter_mut().for_each(|it| it.rests_on = None);
-        }
         forecast.dependencies.truncate(MAX_LINES_OR_RISKS);
         forecast.risks.truncate(MAX_LINES_OR_RISKS);
         forecast.lines.truncate(MAX_LINES_OR_RISKS);
@@ -164,7 +111,6 @@ impl SiteStore {
     }
 
     pub(crate) async fn commit(&self, txn: Txn) -> Result<Revision, SitesError> {
-        self.check_upgraded()?;
         Ok(self.documents.commit(txn).await?)
     }
 

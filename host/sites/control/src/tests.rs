@@ -63,7 +63,6 @@ impl Stage {
             adopter: Default::default(),
         };
         let sites = Sites::new(start_ready(data.path()).await, ports, &Default::default()).unwrap();
-        eventually(async || sites.store.is_upgraded().then_some(())).await;
         let mut stage = Self { sites, twin, leader: None, _data: data };
         stage.lead_anew();
         stage

@@ -131,10 +131,10 @@ impl Witness {
         others: &BTreeSet<MemberId>,
         effort: Effort,
     ) -> Hearing {
-        let (own_id, is_mixed) = (self.store.member.id(), !self.store.has_client_trials());
-        let is_asked = |id: MemberId, trial: &Trial| match trial {
-            _ if trial.is_for_leader() || is_mixed && trial.is_of_level_4() => id == own_id,
-            _ => survivors.contains(&id),
+        let own_id = self.store.member.id();
+        let is_asked = |id: MemberId, trial: &Trial| match trial.is_for_leader() {
+            true => id == own_id,
+            false => survivors.contains(&id),
         };
         let asked = BTreeSet::from_iter(survivors.union(others).copied().chain([own_id]));
         let heard = asked.into_iter().map(|id| {

@@ -78,7 +78,7 @@ pub struct Hook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
     /// Whether Portolan may call the hook (manage mode) or not (watch mode). Hooks that are checks or approvals run in
-    /// either mode. If a request leaves this out, the mode is unchanged. Needs feature level 4.
+    /// either mode. If a request leaves this out, the mode is unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
 }
@@ -179,11 +179,6 @@ impl Hook {
             _ => return Ok(()),
         };
         Err(SitesError::invalid(at, message))
-    }
-
-    /// Whether the hook runs outside of evacuations and returns: after a site's loss, or as a check for forecasts.
-    pub fn is_outside_plans(&self) -> bool {
-        matches!(self.on, Some(Occasion::Loss | Occasion::Check))
     }
 
     /// Whether the hook runs for a site on this occasion.

@@ -51,7 +51,6 @@ pub struct SiteResource {
     #[serde(default)]
     pub on_loss: LossRule,
     /// Whether Portolan may move the resource, or only watches it. If a request leaves this out, the mode is unchanged.
-    /// Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
     /// The site resources that an evacuation or a return moves before this one.

@@ -126,11 +126,11 @@ pub struct ResourceState {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
     /// When the resource (such as a database) was last seen to switch to another primary server, in milliseconds
-    /// since 1970. Set only once all members support feature level 4.
+    /// since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
     /// While no instance is active, the standbys that no other is ahead of. Their `lag` is not known, because the lost
-    /// instance may have written more. Set only once all members support feature level 5.
+    /// instance may have written more.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub furthest: Vec<String>,
     /// The instance to which the site resource moves back when its evacuated site returns.
@@ -179,7 +179,7 @@ pub enum SiteEvent {
     Order,
     /// A hook was called.
     Hook,
-    /// What Portolan would have done with a site resource that it only watches. From feature level 4.
+    /// What Portolan would have done with a site resource that it only watches.
     WhatIf,
 }
 

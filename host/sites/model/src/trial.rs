@@ -123,11 +123,6 @@ impl ServerPair {
 }
 
 impl Trial {
-    /// Whether members of older releases (below feature level 4) do not know this kind of test.
-    pub fn is_of_level_4(&self) -> bool {
-        matches!(self, Self::Visit(_) | Self::Port { .. })
-    }
-
     /// Whether the test's outcome is the same from any member, so that only the leader has to run it.
     pub fn is_for_leader(&self) -> bool {
         matches!(self, Self::Link { .. } | Self::Equality { .. } | Self::Disk { .. })

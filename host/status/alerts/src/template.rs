@@ -29,12 +29,6 @@ pub enum Template {
 }
 
 impl Template {
-    /// Whether the template uses any of these placeholders.
-    pub(crate) fn has_any(&self, placeholders: &[&str]) -> bool {
-        let text = serde_json::to_string(self).unwrap_or_default().replace("{{", "");
-        placeholders.iter().any(|it| text.contains(it))
-    }
-
     /// Checks the placeholders. The error is the path within the template, and a sentence.
     pub(crate) fn check(&self) -> Result<(), (String, String)> {
         match self {

@@ -355,30 +355,6 @@ impl Webhook {
         Context { group, console, language: self.language, time_zone, ..Context::default() }
     }
 
-    /// The first field of this webhook that release 0.2.0 cannot read, if any.
-    pub fn field_after_0_2(&self) -> Option<&'static str> {
-        let fields = [
-            ("format", matches!(self.format, WebhookFormat::Email | WebhookFormat::Heartbeat)),
-            ("language", !self.language.is_english()),
-            ("time_zone", self.time_zone.is_some()),
-            (
-                "template",
-                self.template
-                    .as_ref()
-                    .is_some_and(|it| it.has_any(&["{details}", "{group}", "{link}"])),
-            ),
-        ];
-        fields.into_iter().find(|it| it.1).map(|it| it.0)
-    }
-
-    /// The name of the first setting of this webhook that members still running release 0.3.0 would not understand, if
-    /// any.
-    pub fn field_after_0_3(&self) -> Option<&'static str> {
-        let is_new =
-            self.template.as_ref().is_some_and(|it| it.has_any(&["{headline}", "{severity}"]));
-        self.min_severity.map(|_| "min_severity").or(is_new.then_some("template"))
-    }
-
     /// Whether the webhook gets alerts of this severity.
     pub fn minds(&self, severity: Severity) -> bool {
         Some(severity) >= self.min_severity
@@ -544,7 +520,6 @@ mod tests {
         let stored = json!({"url": "https://chat.example.com/hook", "format": "generic", "min_severity": "critical"});
         let webhook = Webhook::stored("ops", stored).unwrap();
         assert!(webhook.minds(Severity::Critical) && !webhook.minds(Severity::Warning));
-        assert_eq!(webhook.field_after_0_3(), Some("min_severity"));
     }
 
     #[test]

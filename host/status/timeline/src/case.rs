@@ -260,19 +260,6 @@ impl Case {
         }
     }
 
-    /// A copy of this incident record in the older storage format (feature level 3), without the newer fields. It is
-    /// used until all members are upgraded.
-    pub(crate) fn at_level_3(&self) -> Self {
-        let incident = Incident {
-            headline: None,
-            severity: None,
-            service_names: Vec::new(),
-            failed_over: Vec::new(),
-            ..self.incident.clone()
-        };
-        Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
-    }
-
     /// Logs in the incident that the clients of an ISP line were moved to other sites through DNS. Repeated calls for
     /// the same move are merged into one log entry. A move away from the failed site triggers an alert, and the move
     /// back does not.

@@ -1,5 +1,4 @@
-//! The keys of the timeline's documents, in the store's space `system`. Only the leader writes them, and only once all
-//! members support version 3 of the stored format (feature level 3).
+//! The keys of the timeline's documents, in the store's space `system`. Only the leader writes them.
 //!
 //! | key below `timeline/` | document |
 //! |---|---|

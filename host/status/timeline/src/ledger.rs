@@ -90,9 +90,6 @@ pub struct Ledger {
     /// storing them, this order can cause duplicate records but never missing ones.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
-    /// Whether to store each incident's impact on users. This is allowed only once all members run a release that can
-    /// read the fields for the impact.
-    pub stores_effects: bool,
     /// Whether the clock is trusted enough to delete records by their age.
     pub is_clock_settled: bool,
 }
@@ -127,7 +124,6 @@ impl Ledger {
             changed_histories: BTreeMap::new(),
             writes: Vec::new(),
             is_head_changed: false,
-            stores_effects: true,
         };
         ledger.drop_orphans();
         ledger
@@ -211,10 +207,8 @@ impl Ledger {
         }
         self.prune(!cases.is_empty());
         self.head.written_ms = self.now_ms;
-        let stored =
-            |it: &Case| if self.stores_effects { encode(it) } else { encode(&it.at_level_3()) };
         let cases =
-            cases.iter().filter_map(|it| Some((keys::incident(*it), stored(self.cases.get(it)?))));
+            cases.iter().filter_map(|it| Some((keys::incident(*it), encode(self.cases.get(it)?))));
         let first = [(keys::HEAD.to_owned(), encode(&self.head))].into_iter().chain(cases);
         let histories =
             histories.iter().map(|(subject, it)| (keys::availability(subject), Some(encode(it))));

@@ -317,14 +317,13 @@ async fn an_incident_is_reannounced_when_severity_changes_but_not_when_it_flaps(
 }
 
 #[test]
-fn an_incident_of_level_4_is_kept_whole_and_has_none_of_its_new_fields_at_level_3() {
+fn an_incident_of_level_4_is_kept_whole() {
     let read = |text: &str| serde_json::from_str::<Value>(text).unwrap()["incident"].take();
     let written =
         |case: &Case| serde_json::from_slice::<Value>(&encode(case)).unwrap()["document"].take();
     let stored = read(include_str!("level_4.json"));
     let case: Case = decode("incident", stored.to_string().as_bytes()).unwrap();
     assert_eq!(written(&case), stored["document"]);
-    assert_eq!(written(&case.at_level_3()), read(include_str!("level_3.json"))["document"]);
 }
 
 #[tokio::test]

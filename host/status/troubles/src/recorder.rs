@@ -29,7 +29,7 @@ mod sites;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::{Consistency, Error, Feature, Member, Worker, next_beat};
+use portolan_consensus::{Consistency, Error, Member, Worker, next_beat};
 use portolan_timeline::{Ledger, SHORT_GAP_MS};
 use portolan_types::{Trouble, TroubleKind, group_clock, now_ms};
 use tokio::sync::watch;
@@ -155,10 +155,9 @@ impl Recorder {
         let mut inherited = self.inheritance.take();
         loop {
             let (began, mut took) = (Instant::now(), Duration::ZERO);
-            if leads_with_quorum(member) && member.has_feature(Feature::Timeline) {
+            if leads_with_quorum(member) {
                 let step = async {
                     let mut current = self.advance(domains, recording.take()).await?;
-                    current.ledger.stores_effects = member.has_feature(Feature::Effects);
                     if let Some(takeover) = &takeover {
                         current.members.take_over(&mut current.ledger, domains, takeover).await;
                         current.services.inherited.clone_from(&inherited);

@@ -10,11 +10,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_alerts::{Alert, Condition, Context, MessageState, Sender, Webhook, WebhookView};
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
-use portolan_consensus::{Consistency, Feature, Member, Space, Txn};
+use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_plugins::Adopter;
 use portolan_sandbox::Plugin;
-use portolan_steering::SteeringError;
 use portolan_types::{Document, Message, Revision, TroubleKind, message, now_ms};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, Serialize};
@@ -114,20 +113,6 @@ impl Webhooks {
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
             webhook.check_kinds(&[TroubleKind::NAMES, &[LINE_MOVED]].concat())?;
-            let fields = [
-                (webhook.field_after_0_2(), Feature::Timeline),
-                (webhook.field_after_0_3(), Feature::Effects),
-            ];
-            if let Some(field) = fields
-                .into_iter()
-                .find_map(|(field, needed)| field.filter(|_| !self.member.has_feature(needed)))
-            {
-                let reason = message!(
-                    "status-field-needs-release",
-                    "this `{field}` needs this release on all members; finish the upgrade, and try again"
-                );
-                return Err(SteeringError::Unavailable(reason).into());
-            }
             self.admit(&webhook, version).await?;
             let txn = Txn::new().put_if(SPACE, key, read, &self.seal(&webhook)?);
             let revision = self.documents.commit(txn).await?;

@@ -65,6 +65,7 @@ async fn main() -> Result<(), Failure> {
         limits: Limits::default(),
         tls: Tls::default(),
         registry: prometheus::Registry::new(),
+        awaits_level_check: false,
     })
     .await?;
     let router = Router::new()

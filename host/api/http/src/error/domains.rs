@@ -50,6 +50,9 @@ impl From<StoreError> for ApiError {
                 (StatusCode::SERVICE_UNAVAILABLE, "no_leader")
             }
             StoreError::LinkTooSlow { .. } => (StatusCode::SERVICE_UNAVAILABLE, "link_too_slow"),
+            StoreError::UpgradeUnfinished { .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, "upgrade_unfinished")
+            }
             StoreError::ShuttingDown => (StatusCode::SERVICE_UNAVAILABLE, "shutting_down"),
             StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. } => {
                 (StatusCode::GATEWAY_TIMEOUT, "unknown_outcome")
@@ -85,6 +88,7 @@ impl From<StoreError> for ApiError {
             | StoreError::UnknownMessage { .. }
             | StoreError::UnknownTopic { .. }
             | StoreError::NoCommonProtocol { .. }
+            | StoreError::CallerTooOld { .. }
             | StoreError::Newer { .. }
             | StoreError::BadSnapshot { .. } => (StatusCode::BAD_GATEWAY, "members_at_odds"),
             StoreError::Stopped { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "stopped"),
@@ -158,6 +162,7 @@ impl From<ClearanceError> for ApiError {
         let (status, code) = match error {
             ClearanceError::Login(error) => return error.into(),
             ClearanceError::Refused(refusal) => return refusal.into(),
+            ClearanceError::Store(error) => return error.into(),
             ClearanceError::RoleChanged(_) => (StatusCode::SERVICE_UNAVAILABLE, "role_changed"),
             ClearanceError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
         };

@@ -89,6 +89,7 @@ const CODES: &[(u16, &str, &str)] = &[
     (503, "too_many_bodies", "other requests and answers take all the memory for them; nothing was changed"),
     (503, "too_many_connections", "running requests take all connections that the member can afford"),
     (503, "unavailable", "it may work later without any change"),
+    (503, "upgrade_unfinished", "a member is missing or too old for the upgrade; nothing was changed"),
     (504, "stalled", "a new member does not catch up"),
     (504, "unknown_outcome", "it may or may not have happened"),
     (507, "disk", "a disk is full or fails"),

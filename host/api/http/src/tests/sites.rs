@@ -1,7 +1,6 @@
 //! Tests of the access rights for moving sites.
 
-use portolan_access::{Access, AccessError, AccessOptions, Role};
-use portolan_consensus::{Member, Versions, testing};
+use portolan_access::Role;
 use serde_json::{Value, json};
 
 use super::{Daemon, text};
@@ -39,20 +38,6 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
         }
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
-}
-
-#[tokio::test]
-async fn the_sites_scope_cannot_be_granted_while_an_old_member_runs() {
-    let data = tempfile::tempdir().unwrap();
-    let first_release = Versions { features: 1, ..Versions::default() };
-    let member = Member::start_as(testing::options(data.path()), first_release).await.unwrap();
-    testing::until_ready(&member).await;
-    let access =
-        Access::new(member.clone(), AccessOptions::default(), true, data.path().into()).unwrap();
-    let role = Role { description: String::new(), rules: vec!["sites:read".parse().unwrap()] };
-    let refused = access.set_role("watcher", role).await;
-    assert!(matches!(refused, Err(AccessError::Upgrading)), "{refused:?}");
-    member.lifecycle().shutdown().await.unwrap();
 }
 
 #[tokio::test]

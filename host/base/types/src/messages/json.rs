@@ -109,8 +109,7 @@ pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
     }
 }
 
-/// Replaces each message in the JSON by its plain text, which is the form that earlier releases read. Returns `None` if
-/// there is nothing to replace.
+/// Replaces each message in the JSON by its plain text. Returns `None` if there is nothing to replace.
 pub fn without_ids(json: &[u8]) -> Option<Vec<u8>> {
     let (mut plain, mut copied) = (Vec::new(), 0);
     for start in memchr::memmem::find_iter(json, MARK) {

@@ -24,9 +24,8 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// Chooses the unmanaged record sets that can be adopted unchanged. `can_pause` says whether all members support a
-    /// set whose values are all paused.
-    pub(super) fn of(drafts: &[ZoneDraft], is_named: bool, can_pause: bool) -> Self {
+    /// Chooses the unmanaged record sets that can be adopted unchanged.
+    pub(super) fn of(drafts: &[ZoneDraft], is_named: bool) -> Self {
         let mut selection = Self::default();
         let mut managed = BTreeSet::new();
         for draft in drafts {
@@ -44,15 +43,6 @@ impl Selection {
                     continue;
                 }
                 match candidate(draft, &steered, set, &key, is_named) {
-                    Ok(_) if !can_pause && !set.data.serves() => {
-                        selection.leave(
-                            key,
-                            message!(
-                                "adopt-set-only-paused-values-needs",
-                                "a set with only paused values needs this release on all members"
-                            ),
-                        );
-                    }
                     Ok(desired) if !selection.left.contains_key(&key) => {
                         selection.chosen.insert(key, desired);
                     }

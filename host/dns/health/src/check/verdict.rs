@@ -124,7 +124,7 @@ pub struct Verdict {
     pub flaps: Vec<u64>,
     /// How many seconds the target's current or last outage is known to have lasted. Set only for a short outage in
     /// which probes merely timed out. Each DNS service waits its own time before failing over in such an outage. This
-    /// value is rounded down to one of those waits. It is stored only at feature level 4 or higher.
+    /// value is rounded down to one of those waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }

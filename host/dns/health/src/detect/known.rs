@@ -21,11 +21,11 @@ pub struct KnownAddresses {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Warning>,
     /// Since when the internet connection on which the site's addresses are detected has been down. `None` while it is
-    /// up. Stored only once all members support feature level 2.
+    /// up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uplink_down_ms: Option<u64>,
     /// When the site's router last reported its public addresses. While the addresses stay the same, this is accurate
-    /// only to an hour. Stored from feature level 2.
+    /// only to an hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed_ms: Option<u64>,
     /// Different addresses that were detected, and must be detected again before they replace the known ones.

@@ -10,7 +10,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{
     DocumentError, LostRace as _, PutDocument as _, Stored, decode,
 };
-use portolan_consensus::{Feature, Scan, Space, Txn, Worker};
+use portolan_consensus::{Scan, Space, Txn, Worker};
 use portolan_dns::ZoneName;
 use portolan_dnssec::{SigningPhase, ZoneKeys, ZoneObservation};
 use portolan_types::{Revision, now_ms};
@@ -108,11 +108,7 @@ impl ZoneSigning {
             now_ms: now_ms(),
         };
         let now_ms = seen.now_ms;
-        let mut after = before.clone().step(zone, seen);
-        if let Some(keys) = after.as_mut().filter(|_| !self.member.has_feature(Feature::WaitStart))
-        {
-            keys.since_ms = None;
-        }
+        let after = before.clone().step(zone, seen);
         let txn = match &after {
             Some(after) if after == before => None,
             Some(after) => Some(Txn::new().put_if(Space::Steering, &key, stored.modified, after)),

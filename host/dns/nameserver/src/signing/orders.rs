@@ -8,7 +8,7 @@ use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{
     DocumentError, Documents, PutDocument as _, Stored, until_settled,
 };
-use portolan_consensus::{Feature, Member, Scan, Space, Txn};
+use portolan_consensus::{Member, Scan, Space, Txn};
 use portolan_dns::{DomainName, ZoneName};
 use portolan_dnssec::{DnssecError, Parents, SigningView, ZoneKey, ZoneKeys};
 use portolan_types::{Joined as _, Revision, message, now_ms};
@@ -76,13 +76,6 @@ impl ZoneSigning {
         parent_servers: Option<&[String]>,
     ) -> Result<SigningView, DnssecError> {
         self.check_servers(parent_servers.unwrap_or_default())?;
-        if !self.member.has_feature(Feature::Dnssec) {
-            let text = message!(
-                "local-dnssec-needs-release-all-members",
-                "DNSSEC needs this release on all members; finish the upgrade, and try again"
-            );
-            return Err(DnssecError::Unavailable(text));
-        }
         let faults = self.ask_members().await.faults(zone);
         if !faults.is_empty() {
             return Err(DnssecError::Conflict(faults.joined("; ")));

@@ -13,8 +13,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::Space;
 use portolan_consensus::documents::Stored;
-use portolan_consensus::{Feature, Space};
 use portolan_dns::{BindingName, DnsProvider, ProviderError, ZoneName};
 use portolan_plugins::Adopter;
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy, RotatingCredentials};
@@ -317,15 +317,8 @@ impl Bindings {
         binding.verify.check()?;
         self.connections.providers.prepare(&binding.plugin).await;
         self.check_signed_zones(&binding).await?;
-        if !binding.verify.is_default() && !self.store.member.has_feature(Feature::Verification) {
-            let message = message!(
-                "dns-can-set-once-all-members",
-                "can be set once all members run this version"
-            );
-            return Err(SteeringError::invalid("verify", message));
-        }
         let is_local = !self.validate(name, &binding).await?.is_remote();
-        check_access(&self.store.member, &binding, is_local)?;
+        check_access(&binding, is_local)?;
 
         let key = keys::binding(name);
         let mut txn = put_if(key, guard, &binding);

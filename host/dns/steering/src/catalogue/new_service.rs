@@ -7,19 +7,14 @@ use portolan_lines::Service;
 use portolan_steering_store::{Scope, ServicesAt, SteeringError, keys};
 use portolan_types::{Revision, message};
 
+use super::Services;
 use super::services::shares_records;
-use super::{Services, check_level};
 
 impl Services {
     /// Adds the creation of a service to `txn`. The caller must ensure that the service's sites exist and that no
     /// operator-defined records conflict with it.
     pub async fn create_in(&self, txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
         let service = &service.clone().with_named_check(None);
-        check_level(&self.store.member, "update_only", service.update_only)?;
-        check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
-        for field in service.choice_fields() {
-            check_level(&self.store.member, field, true)?;
-        }
         let txn =
             txn.put_if(Space::Steering, &keys::service(&service.name), Revision::ZERO, service);
         // Each domain name has a stored list of its services. Add the write for that list first, and only then check

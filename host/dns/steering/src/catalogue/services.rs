@@ -34,8 +34,8 @@ pub use self::servers::{ServiceServer, ServiceServers};
 pub use self::view::{OwnerView, ServiceView};
 use super::attributes::check_attributes;
 use super::conflicts::{check_hosts_of, leave_the_line, may_write, record_of};
+use super::input;
 use super::lines::check_lines;
-use super::{check_level, input};
 use crate::HealthMonitor;
 use crate::changes::record;
 use crate::connections::Connections;
@@ -298,13 +298,6 @@ impl Services {
         let sites = self.store.load_sites_of(service, Linearizable).await?;
         check_sites(service, before, &sites)?;
         check_hosts_of(&self.store, service, &sites).await?;
-        check_level(&self.store.member, "update_only", service.update_only)?;
-        check_level(
-            &self.store.member,
-            "check.headers",
-            service.check.as_ref().is_some_and(|it| it.kind.has_headers()),
-        )?;
-        check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
         if let Ok(name) = service.domain() {
             let key = RecordKey {
                 name,
@@ -323,16 +316,6 @@ impl Services {
                 before.map(|it| &it.attributes),
             )
             .await?;
-        }
-        check_level(&self.store.member, "max_recovery_ms", service.max_recovery_ms.is_some())?;
-        check_level(&self.store.member, "max_data_loss", service.max_data_loss.is_some())?;
-        check_level(
-            &self.store.member,
-            "target.resource",
-            matches!(service.target, portolan_lines::Target::Resource(_)),
-        )?;
-        for field in service.choice_fields() {
-            check_level(&self.store.member, field, true)?;
         }
         let named = before.into_iter().flat_map(named_lines);
         let named: BTreeSet<&LineCode> = named.flat_map(|(_, lines)| lines).collect();

@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::conflicts::check_host;
+use super::input;
 use super::lines::check_lines;
-use super::{check_level, input};
 use crate::HealthMonitor;
 use crate::connections::Connections;
 
@@ -302,23 +302,9 @@ impl Sites {
             )));
         }
         self.check_member(&site).await?;
-        check_level(&self.store.member, "min_healthy", site.min_healthy.is_some())?;
-        check_level(&self.store.member, "other_members", !site.other_members.is_empty())?;
-        check_level(&self.store.member, "own_names", !site.own_names.is_empty())?;
-        check_level(
-            &self.store.member,
-            "accepted_differences",
-            !site.accepted_differences.is_empty(),
-        )?;
-        check_level(
-            &self.store.member,
-            "check.headers",
-            site.check.as_ref().is_some_and(|it| it.kind.has_headers()),
-        )?;
         let before = current.as_ref().map(|it| &it.document);
         let old_host = before.and_then(|it| it.host.as_ref());
         if site.host.is_some() && site.host.as_ref() != old_host {
-            check_level(&self.store.member, "host", true)?;
             check_host(&self.store, &site).await?;
         }
         let lines = site.lines.iter().map(|own| &own.line);
@@ -397,8 +383,6 @@ impl Sites {
     /// Validates how the site's addresses are detected. If the site is one of several uplinks of a member, also checks
     /// it against the sites of the other uplinks.
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
-        let member = &self.store.member;
-        check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;
         if site.member.is_none() && !uplinks::is_uplink(site, &[]) {
             return Ok(());
         }
@@ -409,7 +393,7 @@ impl Sites {
         }
         let services = Vec::from_iter(snapshot.all_services()?.map(|it| &it.document));
         uplinks::check_uplinks(site, &sites, &services)?;
-        check_level(member, "via", true)
+        Ok(())
     }
 }
 

@@ -1,5 +1,4 @@
-//! The stored documents of the change history, and their keys. They are written only once all members support feature
-//! level 2.
+//! The stored documents of the change history, and their keys.
 
 use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::keys;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::encode;
-use portolan_consensus::{Author, Feature, Space, Txn};
+use portolan_consensus::{Author, Space, Txn};
 use portolan_dns::ZoneName;
 use portolan_steering_store::{SteeringError, SteeringStore, keys};
 use portolan_types::{Revision, now_ms};
@@ -31,9 +31,6 @@ pub fn record(store: &SteeringStore, txn: Txn) -> Txn {
 /// Records all transactions of one request as one history entry in each zone that they change.
 pub struct Recorder {
     store: SteeringStore,
-    /// Whether all members support the change history. It is fixed at the start of a request, so that a request with
-    /// several transactions is recorded either completely or not at all.
-    is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
     /// Set if the request reverts earlier changes. The first value says which changes. The second lists the record sets
@@ -63,7 +60,6 @@ impl Recorder {
     pub fn new(store: &SteeringStore) -> Self {
         Self {
             store: store.clone(),
-            is_enabled: store.member.has_feature(Feature::ChangeHistory),
             author: store.member.author(),
             kind: ChangeKind::Edit,
             revert: None,
@@ -108,9 +104,6 @@ impl Recorder {
     /// Adds the history writes to a transaction. Also returns the entries as they will be once it is committed.
     fn add(&self, mut txn: Txn, is_last: bool) -> (Txn, BTreeMap<ZoneName, OpenEntry>) {
         let mut entries = self.committed.lock().entries.clone();
-        if !self.is_enabled {
-            return (txn, entries);
-        }
         // The transaction may have been merged from several that each carried their own history entry. Remove those
         // entries, so that the whole change gets one.
         txn.ops.retain(|op| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::documents::{LostRace as _, decode, encode};
-use portolan_consensus::{Feature, Key, Record, Space, State, Txn, Worker};
+use portolan_consensus::{Key, Record, Space, State, Txn, Worker};
 use portolan_dns::{ZoneName, from_key_part};
 use portolan_steering_store::{SteeringError, SteeringStore, delete_if, keys, put_if};
 use portolan_types::{Revision, group_clock, now_ms};
@@ -23,7 +23,7 @@ const STEP_KEYS: usize = 500;
 /// already started.
 pub fn begin_history(store: &SteeringStore, txn: Txn, zone: &ZoneName) -> Txn {
     let (member, key) = (&store.member, keys::change_start(zone));
-    if !member.has_feature(Feature::ChangeHistory) || member.peek(Space::Steering, &key).is_some() {
+    if member.peek(Space::Steering, &key).is_some() {
         return txn;
     }
     // Round the history's start time down to a whole second, because people give revert times in whole seconds.
@@ -52,15 +52,13 @@ pub async fn forget_history(store: &SteeringStore, zone: &ZoneName) -> Result<()
 pub async fn sweep_histories(store: &SteeringStore, worker: Worker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        if store.member.has_feature(Feature::ChangeHistory) {
-            let mut bounds = Bounds::of(store.member.quota().limit);
-            if !group_clock::is_settled() {
-                bounds.age_ms = u64::MAX;
-            }
-            match sweep(store, bounds, now_ms()).await {
-                Err(error) if error.is_lost_race() => {}
-                swept => worker.report(&swept),
-            }
+        let mut bounds = Bounds::of(store.member.quota().limit);
+        if !group_clock::is_settled() {
+            bounds.age_ms = u64::MAX;
+        }
+        match sweep(store, bounds, now_ms()).await {
+            Err(error) if error.is_lost_race() => {}
+            swept => worker.report(&swept),
         }
     }
 }

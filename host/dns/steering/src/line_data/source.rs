@@ -1,5 +1,5 @@
 //! The stored form of a line source (a list of IP networks with their lines), and the rules for accepting and
-//! scheduling its downloads. Sources are stored only once all members support feature level 2.
+//! scheduling its downloads.
 //!
 //! | Key | Value |
 //! |---|---|

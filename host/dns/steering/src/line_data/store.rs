@@ -2,7 +2,7 @@
 //! the source at the new chunks and deletes the old ones, so no member ever uses a partial import.
 
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
-use portolan_consensus::{Consistency, Error as StoreError, Feature, Member, Txn};
+use portolan_consensus::{Consistency, Error as StoreError, Member, Txn};
 use portolan_networks::{MAX_NETWORKS, PackedNetworks};
 use portolan_types::{Revision, message};
 
@@ -35,12 +35,6 @@ pub(crate) async fn change(
         let new = decide(old.clone())?;
         if new == old {
             return Ok(());
-        }
-        if !member.has_feature(Feature::LineData) {
-            return Err(LineDataError::Unavailable(message!(
-                "dns-line-sources-need-release-all",
-                "line sources need this release on all members; finish the upgrade, and try again"
-            )));
         }
         let mut txn = match &new {
             Some(new) => {

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::documents::{decode, encode};
 use portolan_consensus::testing::{options, until_ready};
-use portolan_consensus::{Consistency, Feature, Member, Txn};
+use portolan_consensus::{Consistency, Member, Txn};
 use serde_json::{Value, json};
 
 use crate::line_data::schedule::sweep;
@@ -84,9 +84,6 @@ async fn store_keeps_only_used_chunks_and_never_uses_its_reserve() {
     options.limits.max_live_bytes = 180_000;
     let member = Member::start(options).await.unwrap();
     until_ready(&member).await;
-    while !member.has_feature(Feature::LineData) {
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
     let data = LineData::new(member.clone());
     let import = async |name: &str, line: &str| {
         let rows = (0..18_000).map(|it| format!("{line} 198.18.{}.{}\n", it / 128, it % 128 * 2));

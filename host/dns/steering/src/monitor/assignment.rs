@@ -51,13 +51,12 @@ impl Decision {
 
 /// Computes the store writes that reassign the ISP lines of `services` to other sites. `foreseen` is the sites'
 /// expected health once the latest probe results are confirmed. A move is postponed unless both the current and the
-/// expected health call for it. If `leaves_out` is set, a site's dead addresses are also omitted from its records.
+/// expected health call for it.
 pub(crate) fn changed_owners<'a>(
     services: impl IntoIterator<Item = &'a Stored<Service>>,
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,
     advices: &Advices,
-    leaves_out: bool,
 ) -> Writes {
     let (snapshot, mut writes) = (health_view.snapshot, Writes::default());
     let nobody = Owners::default();
@@ -80,9 +79,6 @@ pub(crate) fn changed_owners<'a>(
             let is_postponed = foreseen.filter(|_| after != *before).is_some_and(|foreseen| {
                 postpone(before, &mut after, &foreseen.assign(service, before, advices.of(name)))
             });
-            if !leaves_out {
-                after.leave_nothing_out();
-            }
             decided = Some((service, before));
             decision = Decision { is_postponed, ..Decision::new(before, &after) };
         }

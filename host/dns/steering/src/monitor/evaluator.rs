@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join3;
-use portolan_consensus::{Feature, Space, Txn, Worker};
+use portolan_consensus::{Space, Txn, Worker};
 use portolan_dns::SiteCode;
 use portolan_lines::targets::Targets;
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
@@ -34,8 +34,6 @@ struct AssignmentCache {
     snapshot: SteeringSnapshot,
     members: MemberViews,
     lines: LineJudge,
-    /// Whether, at the last decision, all members supported separate health verdicts for each ISP line.
-    judges_lines: bool,
     /// Whether the up/down verdicts stored in `snapshot` agree with the health check results in `members`. If so, no
     /// verdict has to be rewritten.
     is_settled: bool,
@@ -46,9 +44,6 @@ struct AssignmentCache {
     /// The earliest time at which the cached assignment of ISP lines to sites can change merely because time has
     /// passed.
     again_ms: u64,
-    /// Whether all members were able to omit dead addresses from DNS records, as of the last assignment of ISP lines to
-    /// sites. It is kept to detect when this changes.
-    leaves_out: bool,
     advices: Advices,
     /// The services whose move was postponed at the last assignment.
     postponed: Vec<String>,
@@ -119,26 +114,20 @@ impl Evaluator<'_> {
             (cache.targets, cache.patience) = (snapshot.purposes(), None);
         }
         snapshot.check_readable()?;
-        let judges_lines = store.member.has_feature(Feature::LineHealth);
-        let is_due = cache.lines.is_due(now_ms()) || judges_lines != cache.judges_lines;
+        let is_due = cache.lines.is_due(now_ms());
         if votes_changed || is_due || !was_settled || !snapshot.has_same_decisions(&cache.snapshot)
         {
             let mut reports = reports.clone();
             if reports.has_silence() {
                 let patience = cache.patience.get_or_insert_with(|| Patience::of(&snapshot));
-                let can_store = store.member.has_feature(Feature::RecordAttributes);
-                reports = patience.apply(reports, &snapshot, &cache.targets, can_store);
+                reports = patience.apply(reports, &snapshot, &cache.targets);
             }
             let verdicts = changed_verdicts(&snapshot, &cache.targets, &reports, now_ms());
             snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
-            if judges_lines {
-                let (observers, targets) = (reports.observers(), &cache.targets);
-                let needed = self.monitor.options.min_observers.get();
-                let verdicts =
-                    cache.lines.changes(&snapshot, targets, &observers, needed, now_ms());
-                snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
-            }
-            cache.judges_lines = judges_lines;
+            let (observers, targets) = (reports.observers(), &cache.targets);
+            let needed = self.monitor.options.min_observers.get();
+            let verdicts = cache.lines.changes(&snapshot, targets, &observers, needed, now_ms());
+            snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
         }
         self.assign(&snapshot, &reports, cache).await
     }
@@ -150,10 +139,8 @@ impl Evaluator<'_> {
         reports: &MemberReports,
         cache: &mut AssignmentCache,
     ) -> Result<(), SteeringError> {
-        let leaves_out = self.monitor.store.member.has_feature(Feature::AddressHealth);
         let (advices, now_ms) = (self.policies.advices(), now_ms());
-        let is_current =
-            now_ms < cache.again_ms && leaves_out == cache.leaves_out && advices.is(&cache.advices);
+        let is_current = now_ms < cache.again_ms && advices.is(&cache.advices);
         if is_current && snapshot.has_same_decisions(&cache.snapshot) && cache.postponed.is_empty()
         {
             cache.is_settled = true;
@@ -174,11 +161,10 @@ impl Evaluator<'_> {
         let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
         let foreseen = foreseen(snapshot, reports, now_ms);
         let foreseen = foreseen.as_ref().map(|it| SnapshotHealth::new(it, &addresses, now_ms));
-        let mut owners =
-            changed_owners(services, &health_view, foreseen.as_ref(), &advices, leaves_out);
+        let mut owners = changed_owners(services, &health_view, foreseen.as_ref(), &advices);
         let postponed = std::mem::take(&mut owners.postponed);
         self.write(owners).await?;
-        (cache.leaves_out, cache.advices, cache.postponed) = (leaves_out, advices, postponed);
+        (cache.advices, cache.postponed) = (advices, postponed);
         cache.again_ms = next_decision_ms(snapshot, &cache.targets, now_ms)
             .min(next_return_ms(snapshot, &cache.targets, now_ms))
             .min(latest_ms);

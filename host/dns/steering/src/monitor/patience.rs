@@ -44,14 +44,12 @@ impl Patience {
 
     /// Adjusts the members' health reports for services that tolerate short outages. This happens before the vote on
     /// each health check target. A target whose probes time out still counts as up while all its services tolerate that
-    /// outage. Once one does not, the outage's length is rounded down to the longest tolerance that it has reached. The
-    /// reports include that length only if `can_store` is set.
+    /// outage. Once one does not, the outage's length is rounded down to the longest tolerance that it has reached.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
         snapshot: &SteeringSnapshot,
         targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
-        can_store: bool,
     ) -> MemberReports {
         for member in &mut reports.0 {
             let (is_blind, line) = (is_blind(member, targets), member.view.line().cloned());
@@ -62,10 +60,8 @@ impl Patience {
                     .get(id)
                     .map_or(Some(0), |it| it.range(..=silent_s).next_back().copied())
                     .filter(|_| !is_blind);
-                let mut counted = TargetObservation {
-                    silent_s: can_store.then(|| outlasted.unwrap_or(0)),
-                    ..seen.clone()
-                };
+                let mut counted =
+                    TargetObservation { silent_s: Some(outlasted.unwrap_or(0)), ..seen.clone() };
                 let is_excused = |line| {
                     outlasted.is_none() && snapshot.verdict_on(line, id).is_some_and(|it| it.up)
                 };

@@ -146,7 +146,6 @@ impl<'a> SimulatedGroup<'a> {
                 &health,
                 None,
                 &Advices::default(),
-                true,
             ));
             self.decided = self.snapshot.clone();
         }

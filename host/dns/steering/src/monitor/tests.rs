@@ -113,7 +113,6 @@ impl Leader {
             &health_view,
             None,
             &crate::policies::Advices::default(),
-            true,
         );
         self.store(owners);
         written

@@ -3,8 +3,8 @@
 //! the change history.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::Space;
 use portolan_consensus::documents::until_settled;
-use portolan_consensus::{Feature, Space};
 use portolan_dns::ServiceName;
 use portolan_lines::{FigureReport, Figures, Service, service_lines};
 use portolan_steering_store::{
@@ -34,13 +34,6 @@ impl Policies {
     ) -> Result<Figures, SteeringError> {
         let name = ServiceName::parse(name).map_err(|why| SteeringError::invalid("name", why))?;
         let store = &self.store;
-        if !store.member.has_feature(Feature::AddressHealth) {
-            let text = message!(
-                "dns-figures-need-release-all-members",
-                "figures need this release on all members; finish the upgrade, and try again"
-            );
-            return Err(SteeringError::Unavailable(text.to_owned()));
-        }
         until_settled(|| async {
             let service = store.load_service(&name, Linearizable).await?;
             let stored = service.ok_or_else(|| SteeringError::no_service(&name))?;

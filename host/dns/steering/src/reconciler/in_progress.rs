@@ -92,18 +92,11 @@ fn rounds_in(
     id: MemberId,
     answer: Result<impl AsRef<[u8]>, AskError>,
 ) -> Result<BTreeSet<ZoneCopy>, AskError> {
-    let parsed = match answer {
-        Ok(answer) => serde_json::from_slice::<Option<_>>(answer.as_ref()),
-        // A leader of 0.4.0 cannot say.
-        Err(error) if error.is_unknown_topic => Ok(None),
-        Err(error) => return Err(error),
-    };
     // A leader whose steering has stopped answers `null`.
-    parsed.map(Option::unwrap_or_default).map_err(|error| AskError {
-        id,
-        reason: Message::verbatim(error),
-        is_unknown_topic: false,
-    })
+    let parsed = serde_json::from_slice::<Option<_>>(answer?.as_ref());
+    parsed
+        .map(Option::unwrap_or_default)
+        .map_err(|error| AskError { id, reason: Message::verbatim(error) })
 }
 
 #[cfg(test)]
@@ -116,13 +109,11 @@ mod tests {
     fn a_leader_that_is_silent_or_not_understood_may_still_be_writing() {
         let id = 1;
         let count = |answer: Result<&str, AskError>| rounds_in(id, answer).ok().map(|it| it.len());
-        let failed = |is_unknown_topic| {
-            Err(AskError { id, reason: Message::verbatim("no answer"), is_unknown_topic })
-        };
+        let failed = Err(AskError { id, reason: Message::verbatim("no answer") });
         let one = serde_json::to_string(&[ZoneCopy::first(&zone_name("a.test").unwrap())]).unwrap();
         assert_eq!(count(Ok(&one)), Some(1));
-        assert_eq!([Ok("[]"), Ok("null"), failed(true)].map(count), [Some(0); 3]);
-        assert_eq!([Ok(""), Ok("{}"), failed(false)].map(count), [None; 3]);
+        assert_eq!([Ok("[]"), Ok("null")].map(count), [Some(0); 2]);
+        assert_eq!([Ok(""), Ok("{}"), failed].map(count), [None; 3]);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Tests of a service with a primary site, spare sites and a last-resort site, on a real store.
 
-use portolan_consensus::Feature;
 use portolan_consensus::documents::{decode, encode};
 use portolan_dns::{Family, LineCode};
 use portolan_lines::{Owners, Service};
@@ -30,7 +29,6 @@ async fn gets(rig: &Rig, expected: &str) {
 async fn line_waits_for_manual_fail_back_and_ends_at_the_last_resort() {
     let rig = with_sites().await;
     let _work = rig.work();
-    eventually("level 2", || rig.member.has_feature(Feature::AddressHealth)).await;
     let (sites, services) = (&rig.steering.catalogue.sites, &rig.steering.catalogue.services);
     let mut shop = json!({
         "zone": "example.com", "record": "www", "primary": "sh", "spares": ["bj"],

@@ -5,7 +5,7 @@ mod second_writer;
 
 use std::sync::Arc;
 
-use portolan_consensus::{Feature, Space, Txn};
+use portolan_consensus::{Space, Txn};
 use portolan_dns::fixtures::set;
 use portolan_lines::SiteState;
 use portolan_types::TroubleKind;
@@ -453,10 +453,6 @@ async fn a_service_that_only_updates_creates_and_enables_nothing() {
     twin.put(paused("www A", &["198.51.100.1"]));
     twin.put(paused("www A CT", &["198.51.100.2", "198.51.100.3"]));
     let work = stage.rig.work();
-    eventually("the group has this release's level", || {
-        stage.rig.member.has_feature(Feature::AddressHealth)
-    })
-    .await;
     let only = json!({"adopt": true, "update_only": true, "check": null});
     stage.service(only).await;
     eventually("CT is updated", || stage.at("CT") == [SH, "198.51.100.2"]).await;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use portolan_consensus::{Feature, Member, Space, Versions, testing};
 use portolan_dns::fixtures::{key, set, zone};
 use portolan_dns::twin::{ApplyFault, Twin};
 use portolan_dns::{
@@ -100,7 +99,6 @@ impl Stage {
             ports.verifier = Verifier::new(vendors, on_request);
         });
         let rig = rig.await;
-        eventually("level 2", || rig.member.has_feature(Feature::Mirrors)).await;
         rig.bind(&["example.com"]).await;
         for (code, line, address) in [("sh", "CT", SH), ("bj", "default", BJ)] {
             let site = json!({"lines": [line], "addresses": {"ipv4": [address]}});
@@ -315,32 +313,4 @@ async fn survivor_mode_excludes_a_second_provider_and_a_fourth_is_refused() {
     let (three, four) = tokio::join!(stage.join("three"), stage.join("four"));
     assert!(three.is_ok() != four.is_ok(), "{three:?} {four:?}");
     refused(three.and(four), "at most 3 providers");
-}
-
-#[tokio::test]
-async fn a_group_of_the_first_release_gets_no_second_provider_and_no_new_fields() {
-    let mut rig = Rig::start().await;
-    let first_release = Versions { features: 1, ..Versions::default() };
-    let data = tempfile::TempDir::new().unwrap();
-    let member = Member::start_as(testing::options(data.path()), first_release);
-    rig.member = member.await.unwrap();
-    rig.succeed();
-    rig.bind(&["example.com"]).await;
-
-    let body = json!({"plugin": "twin", "zones": ["example.com"]});
-    let bindings = &rig.steering.catalogue.bindings;
-    let second = bindings.put("spare", body, None, false).await;
-    refused(second.map(drop), "finish the upgrade");
-
-    rig.want(&[("www A", &[SH])]).await;
-    let work = rig.work();
-    rig.in_sync().await;
-    work.stop().await;
-    let asked = rig.steering.reconciler.apply(None, Some("main"));
-    asked.await.unwrap();
-    for key in ["history/example.com", "apply/"] {
-        let stored = rig.member.peek(Space::Steering, key).unwrap();
-        let text = String::from_utf8_lossy(&stored.value);
-        assert!(!text.contains("\"provider\""), "{key}: {text}");
-    }
 }

@@ -19,7 +19,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use portolan_consensus::Feature;
 use portolan_dns::Family;
 use portolan_dns::fixtures::{key, zone};
 use portolan_health::{Check, ProbeFailure, Probed};
@@ -33,7 +32,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use self::vendor::{BINDINGS, OwnServers, Vendor};
-use super::fixtures::{Rig, eventually};
+use super::fixtures::Rig;
 use super::mirrors::Vendors;
 use super::name_server::{HOST, HOST_ADDRESSES, LINES, Serving};
 use crate::catalogue::SiteOrder;
@@ -107,7 +106,6 @@ impl Run {
             ports.providers = Arc::new(Vendors(twins));
         });
         let rig = rig.await;
-        eventually("the feature level", || rig.member.has_feature(Feature::Verification)).await;
         let vendors = vendors[..=usize::from(seed % 2 == 1)].to_vec();
         for Vendor { binding, .. } in &vendors {
             let body = json!({

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::{Feature, Space};
+use portolan_consensus::Space;
 use portolan_dns::{Action, BindingName, DnsProvider as _, DomainName, LineCode, RecordSet};
 use portolan_steering_store::{ProviderDelay, SteeringError, ZoneCopy, keys, put_if, revision_of};
 use portolan_verify::{Expected, Verdict};
@@ -112,9 +112,6 @@ pub(crate) async fn measure_delays(parent: &Arc<ZoneVerifier>) {
 
 impl Sample {
     async fn measure(self, parent: &ZoneVerifier) -> Result<(), SteeringError> {
-        if !parent.store.member.has_feature(Feature::Evacuations) {
-            return Ok(());
-        }
         let least = Duration::from_millis(parent.verifier.options().grace_ms) / GRACE_PARTS;
         sleep(least).await;
         let held = parent.connections.binding_at(&self.copy, Stale).await?;

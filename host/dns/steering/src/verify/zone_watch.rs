@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
+use portolan_consensus::Space;
 use portolan_consensus::documents::decode;
-use portolan_consensus::{Feature, Space};
 use portolan_dns::{DnsProvider as _, DomainName};
 use portolan_steering_store::{
     Scope, SteeringError, ZoneCopy, delete_if, keys, put_if, revision_of,
@@ -30,9 +30,6 @@ const FIRST_CHECK: u32 = 10;
 /// Verifies all zones as long as this member leads.
 pub(crate) async fn watch_zones(parent: Arc<ZoneVerifier>, term: CancellationToken) {
     let watching = async {
-        while !parent.store.member.has_feature(Feature::Verification) {
-            sleep(RETRY).await;
-        }
         // Start verifying each zone for which the previous leader stored verification results, so that those results
         // are updated even if the reconciler cannot read the zone.
         let stored = parent.store.names(keys::FINDINGS, Stale);

@@ -81,7 +81,7 @@ pub(crate) struct MemberFile {
     /// Set once members of the group are known to have committed different Raft entries (diverged histories).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<Divergence>,
-    /// The group's feature level (which data formats it may write), once that level was raised. A daemon must support
+    /// The group's feature level (which data formats it may write), if it is above 1. A daemon must support
     /// this level to read the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub features: Option<FeatureLevel>,

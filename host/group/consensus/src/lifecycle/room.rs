@@ -181,8 +181,7 @@ pub(crate) async fn update(member: &Member, room: DiskRoom) {
         && room.capacity() < member.0.limits.max_live_bytes
     {
         let told = postcard::to_vec(&(member.id(), room.space())).unwrap_or_default();
-        // Ignore an error: a leader of an older release does not know this kind of request, and works without the disk
-        // space report.
+        // Ignore an error: the next update reports again.
         let _ = member.ask(leader, TOPIC, told, BELIEVED_FOR / 4).await;
     }
 }

@@ -33,7 +33,7 @@ use crate::monitor::{observe, pauses, round_trips};
 use crate::offline::founding::found_in;
 use crate::options::{Options, StartMode};
 use crate::peers::{Peers, RefusalLog};
-use crate::upgrade::{FeatureLevel, Versions, features};
+use crate::upgrade::{FeatureLevel, UpgradeState, Versions, raise};
 
 pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member, StartError> {
     let config = Arc::new(options.raft.to_openraft()?);
@@ -80,8 +80,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let store = Store::new(state, &checkpoint, &log);
     let interval = Duration::from_millis(options.raft.checkpoint_ms);
     let metrics = telemetry.checkpoint.clone();
-    let may_note = |state: &State| crate::Feature::WatchHistory.is_in(state);
-    let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics, may_note)
+    let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics)
         .map_err(StartError::io("start the checkpoint thread of", group.dir.state()))?;
 
     let peers = Peers::new(group.clone(), &options.raft, telemetry.clone());
@@ -155,7 +154,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         activity: Arc::default(),
         clock: ClockState::new(),
         commit_times: Default::default(),
-        known_level: Default::default(),
+        upgrade: UpgradeState::new(group.file().features, options.awaits_level_check),
     }));
     match_index::answer(&member);
     history::answer(&member);
@@ -193,7 +192,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     tokio::spawn(boots::report(weak.clone(), boot));
     tokio::spawn(match_index::follow(weak.clone()));
     tokio::spawn(history::follow(weak.clone()));
-    tokio::spawn(features::follow(weak.clone()));
+    tokio::spawn(raise::follow(weak.clone()));
     tokio::spawn(voter_change::follow(weak.clone()));
     tokio::spawn(forward::run_read_gate(weak.clone(), gate_inbox));
     tokio::spawn(round_trips::measure(weak.clone()));
@@ -290,7 +289,8 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     Ok((checkpoint, (*image.0).clone()))
 }
 
-/// Writes the first membership of a group that is being founded.
+/// Writes the first membership of a group that is being founded. The group has this release's feature level from the
+/// start, so its first requests do not wait for a raise.
 async fn found(raft: &Raft, group: &Group) -> Result<(), StartError> {
     if !group.file().founding {
         return Ok(());
@@ -300,5 +300,8 @@ async fn found(raft: &Raft, group: &Group) -> Result<(), StartError> {
         let members = BTreeMap::from([(group.id, node)]);
         raft.initialize(members).await.map_err(StartError::raft)?;
     }
-    group.update(|file| file.founding = false)
+    group.update(|file| {
+        file.founding = false;
+        file.features = Some(FeatureLevel::new(group.versions.features, &group.versions));
+    })
 }

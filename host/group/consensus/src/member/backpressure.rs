@@ -85,7 +85,7 @@ impl Route {
         }
         match (self.capacity(1), waiting()) {
             // Accept the write if the leader does not know how fast it can send data to a majority of the members. That
-            // speed cannot be measured for members that are down or run an older release.
+            // speed cannot be measured for members that are down.
             (0, _) => Ok(()),
             (capacity, waiting) if capacity >= bytes + waiting => Ok(()),
             (capacity, waiting) => Err(Error::LinkTooSlow {

@@ -41,6 +41,7 @@ impl Member {
 
     /// Sends a request to the leader, and again to each new leader, until one has carried it out or refused it.
     pub(super) async fn deliver(&self, request: Forward) -> Result<ForwardReply, Error> {
+        self.admit(&request).await?;
         let started = Instant::now();
         let timeout = match request {
             Forward::Write(_) | Forward::ReadIndex => REQUEST_TIMEOUT,
@@ -83,6 +84,15 @@ impl Member {
             }
             // Pause before the next attempt, but retry at once if the leader changes.
             let _ = tokio::time::timeout(RETRY, leadership.changed()).await;
+        }
+    }
+
+    /// Holds a write back while the group's upgrade is unfinished. Both the sender and the leader check this, because
+    /// either may run the previous release. A transaction that only has guards stores nothing, and passes.
+    pub(super) async fn admit(&self, request: &Forward) -> Result<(), Error> {
+        match request {
+            Forward::Write(txn) if !txn.ops.is_empty() => self.pass_gate().await,
+            _ => Ok(()),
         }
     }
 

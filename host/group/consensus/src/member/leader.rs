@@ -34,6 +34,7 @@ impl Member {
     /// [`Error::NotLeader`] when this member does not lead: the request has not happened.
     pub(crate) async fn lead(&self, request: Forward) -> Result<ForwardReply, Error> {
         self.core().check_leading()?;
+        self.admit(&request).await?;
         match request {
             Forward::Write(txn) => self.write(txn).await.map(ForwardReply::Written),
             Forward::ReadIndex => self.0.read_gate.index().await.map(ForwardReply::ReadIndex),
@@ -47,6 +48,7 @@ impl Member {
         }
     }
 
+    /// Commits a transaction as the leader, at any feature level.
     pub(crate) async fn write(&self, txn: std::sync::Arc<Txn>) -> Result<Revision, Error> {
         self.core().check_history()?;
         self.check_quota(&txn)?;

@@ -51,8 +51,7 @@ use crate::monitor::commit_times::CommitTimes;
 use crate::monitor::round_trips::RoundTrips;
 use crate::options::{Limits, Options};
 use crate::peers::{Forward, ForwardReply, RpcHandlers};
-use crate::upgrade::Versions;
-use crate::upgrade::features::KnownLevel;
+use crate::upgrade::{UpgradeState, Versions};
 
 /// How long a read or a write may take, including the wait for a leader.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -98,7 +97,7 @@ pub(crate) struct Inner {
     /// Tells the measurement of pauses that a request has arrived, or that a heartbeat was sent.
     pub activity: Arc<tokio::sync::Notify>,
     pub commit_times: CommitTimes,
-    pub known_level: KnownLevel,
+    pub upgrade: UpgradeState,
 }
 
 /// A handle for the member's own background tasks: it does not keep the member alive.
@@ -307,17 +306,10 @@ impl Member {
     ///
     /// # Errors
     /// [`Error::GuardFailed`] when a guard did not hold; [`Error::TooLarge`], [`Error::EmptyKey`] and
-    /// [`Error::StoreFull`] when the data may not be stored; [`Error::NoLeader`] and [`Error::LinkTooSlow`] when the
-    /// transaction was certainly not committed; [`Error::UnknownOutcome`] when it may have been committed.
-    pub async fn txn(&self, mut txn: Txn) -> Result<Committed, Error> {
-        for op in &mut txn.ops {
-            if let Op::Put { space, value, .. } = op
-                && *space != Space::User
-                && let Some(plain) = self.for_all_members(value)
-            {
-                *value = plain.into();
-            }
-        }
+    /// [`Error::StoreFull`] when the data may not be stored; [`Error::NoLeader`], [`Error::LinkTooSlow`] and
+    /// [`Error::UpgradeUnfinished`] when the transaction was certainly not committed; [`Error::UnknownOutcome`] when it
+    /// may have been committed.
+    pub async fn txn(&self, txn: Txn) -> Result<Committed, Error> {
         self.check(&txn)?;
         if let Destination::Draft(draft) = &self.1 {
             return draft.apply(&txn).map(|revision| Committed { revision });
@@ -368,6 +360,7 @@ impl Member {
     /// # Errors
     /// [`Error::NotLeader`] when another member leads, [`Error::NoLeader`] when no majority answers.
     pub async fn confirm_leadership(&self) -> Result<(), Error> {
+        self.pass_gate().await?;
         self.confirm_as_leader().await.map(drop)
     }
 
@@ -394,6 +387,12 @@ impl Member {
         if consistency == Consistency::Stale || matches!(self.1, Destination::Draft(_)) {
             return Ok(());
         }
+        self.pass_gate().await?;
+        self.catch_up_at_any_level().await
+    }
+
+    /// Like [`Member::catch_up`], but also while the group's upgrade is unfinished.
+    pub(crate) async fn catch_up_at_any_level(&self) -> Result<(), Error> {
         self.core().check_history()?;
         let index = self.0.read_gate.index().await?;
         // Check again that the members' histories have not diverged: the read index may have come from the leader of

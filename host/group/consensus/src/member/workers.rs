@@ -126,7 +126,8 @@ impl Workers {
 impl Member {
     /// Runs `work` whenever this member leads, until `shutdown`. When leadership or the daemon ends, this
     /// cancels the token that `work` was given, and waits for `work` to return. Meanwhile `work` reports its
-    /// errors and its progress to the [`Worker`], and [`Member::workers`] lists them.
+    /// errors and its progress to the [`Worker`], and [`Member::workers`] lists them. No work starts while the
+    /// group's [upgrade is unfinished](Member::unfinished_upgrade).
     pub async fn while_leading<F>(
         &self,
         what: &str,
@@ -136,6 +137,7 @@ impl Member {
         F: Future<Output = ()> + Send,
     {
         let mut leadership = self.leadership();
+        shutdown.run_until_cancelled(self.gate_opened()).await;
         loop {
             let led = tokio::select! {
                 biased;

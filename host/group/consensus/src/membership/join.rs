@@ -47,7 +47,11 @@ pub(crate) async fn ask_to_join(
     for attempt in 0u32.. {
         for addr in addresses {
             let link = Link::to(addr);
-            match link.call(&join, ASK_TIMEOUT).await {
+            let answer = link.call(&join, ASK_TIMEOUT).await;
+            if let Some(reason) = link.refusal() {
+                return Err(StartError::NotInvited { addr: addr.clone(), reason });
+            }
+            match answer {
                 Ok(reply) => {
                     let key = ClusterKey::from_bytes(&reply.key).ok_or_else(|| {
                         StartError::Raft(format!("{addr} handed out a key of a wrong length"))

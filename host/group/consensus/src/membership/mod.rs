@@ -19,7 +19,7 @@ use std::time::Duration;
 use openraft::vote::RaftLeaderId;
 use openraft::{ChangeMembers, alias};
 use portolan_store::raft::{LogId, Membership, TypeConfig};
-use portolan_store::{Consistency, Incarnation, MemberId, MemberNode};
+use portolan_store::{Incarnation, MemberId, MemberNode};
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::sync::{Mutex, MutexGuard};
 use tracing::Instrument as _;
@@ -190,7 +190,7 @@ impl<'a> MembershipManager<'a> {
     async fn pass_on(self, request: Forward) -> Result<ForwardReply, Error> {
         match (self.member.submit(request.clone()).await, request) {
             (Err(gone @ Error::NotMembers { .. }), Forward::RemoveMember(id)) => {
-                self.member.catch_up(Consistency::Linearizable).await?;
+                self.member.catch_up_at_any_level().await?;
                 match self.member.registry().has_removed(id) {
                     true => self.as_change().await.map(ForwardReply::Membership),
                     false => Err(gone),

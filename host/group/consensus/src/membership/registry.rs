@@ -16,7 +16,6 @@ use crate::documents::{Document, Stored, decode, guarded_put, stored};
 use crate::error::Error;
 use crate::member::{Core, Member};
 use crate::membership::rejoin::Departure;
-use crate::upgrade::Feature;
 
 const PREFIX: &str = "members/";
 
@@ -31,13 +30,16 @@ struct Registration {
     /// may still be added.
     #[serde(default)]
     admitted: bool,
-    /// The member's address and replication progress when the leader began to remove it. Stored only once the group's
-    /// feature level is 2 or higher, because older daemons do not know this field.
+    /// The member's address and replication progress when the leader began to remove it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     departure: Option<Departure>,
 }
 
 impl Document for Registration {}
+
+fn key(id: MemberId) -> String {
+    format!("{PREFIX}{id}")
+}
 
 /// The registrations of all member ids that were ever assigned.
 type Registrations = Vec<(MemberId, Stored<Registration>)>;
@@ -84,7 +86,7 @@ impl<'a> Registry<'a> {
             }
             let registration =
                 Registration { incarnation: Some(incarnation), admitted: false, departure: None };
-            match self.put(id, registration, Revision::ZERO).await {
+            match self.create(id, registration).await {
                 // Another request took this member id first, so try again.
                 Err(Error::GuardFailed { .. }) => {}
                 given => return given.map(|()| id),
@@ -93,8 +95,8 @@ impl<'a> Registry<'a> {
     }
 
     /// Marks all current members as admitted in the registry of member ids, and adds any that are missing. The group's
-    /// founder can be missing, and so can members that joined under a release without the registry. Must run before the
-    /// members in `leaving` are removed.
+    /// founder can be missing, and so can members that joined under a release without the registry. The leader must
+    /// call this before it removes the members in `leaving`.
     pub(crate) async fn register_members(
         self,
         membership: &Membership,
@@ -104,8 +106,7 @@ impl<'a> Registry<'a> {
         for (id, node) in membership.nodes() {
             let known = registrations.iter().find(|(known, _)| known == id);
             let known = known.map(|(_, known)| known);
-            let departs =
-                leaving.contains(id) && self.member.has_feature(Feature::StoredVoterChange);
+            let departs = leaving.contains(id);
             if !departs && known.is_some_and(|known| known.document.admitted) {
                 continue;
             }
@@ -115,8 +116,9 @@ impl<'a> Registry<'a> {
                 departure: departs.then(|| Departure::of(self.member, *id, node)),
             };
             let expected = known.map_or(Revision::ZERO, |known| known.modified);
-            match self.put(*id, registration, expected).await {
-                Ok(()) | Err(Error::GuardFailed { .. }) => {}
+            let txn = guarded_put(&key(*id), expected, &registration);
+            match self.member.write(txn.into()).await {
+                Ok(_) | Err(Error::GuardFailed { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -129,7 +131,7 @@ impl<'a> Registry<'a> {
         if self.core.store.has_member(id) {
             return false;
         }
-        let key = format!("{PREFIX}{id}");
+        let key = key(id);
         let record = self.core.store.get(Space::System, &key);
         let admitted = record.is_some_and(|record| {
             decode::<Registration>(&key, &record.value)
@@ -147,24 +149,19 @@ impl<'a> Registry<'a> {
         Ok(registration.and_then(|(_, registration)| registration.document.departure))
     }
 
-    /// Writes the store's record about member `id`, if that record is still at the revision `expected`. The future is
-    /// boxed because the async calls form a cycle. A write goes through the leader's request handler, and that handler
-    /// calls this function during membership changes.
-    fn put(
-        self,
-        id: MemberId,
-        registration: Registration,
-        expected: Revision,
-    ) -> BoxFuture<'a, Result<(), Error>> {
-        let key = format!("{PREFIX}{id}");
-        let txn = guarded_put(&key, expected, &registration);
+    /// Writes the store's record about member `id`, unless there is one. The future is boxed because the async calls
+    /// form a cycle. A write goes through the leader's request handler, and that handler calls this function during
+    /// membership changes.
+    fn create(self, id: MemberId, registration: Registration) -> BoxFuture<'a, Result<(), Error>> {
+        let txn = guarded_put(&key(id), Revision::ZERO, &registration);
         Box::pin(async move { self.member.txn(txn).await.map(drop) })
     }
 
     fn registrations(self) -> BoxFuture<'a, Result<Registrations, Error>> {
         Box::pin(async move {
+            self.member.catch_up_at_any_level().await?;
             let scan = Scan::prefix(PREFIX);
-            let page = self.member.scan(Space::System, scan, Consistency::Linearizable).await?;
+            let page = self.member.scan(Space::System, scan, Consistency::Stale).await?;
             let entries = page.items.iter().map(|(key, record)| {
                 let id = key.strip_prefix(PREFIX).and_then(|id| id.parse().ok());
                 let registration = stored(key, record);

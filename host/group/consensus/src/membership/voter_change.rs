@@ -10,7 +10,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use portolan_store::raft::Membership;
-use portolan_store::{Consistency, MemberId, MemberNode, Revision, Space, Txn};
+use portolan_store::{MemberId, MemberNode, Revision, Space, Txn};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,6 @@ use crate::member::{Member, WeakMember};
 use crate::membership::change::MembershipChange;
 use crate::membership::{ChangePermit, progress};
 use crate::peers::ForwardReply;
-use crate::upgrade::Feature;
 
 const KEY: &str = "voter-change";
 /// The pause before a step of a change of the Raft voters is tried again.
@@ -107,7 +106,7 @@ impl<'a> VoterChange<'a> {
         // First apply all committed entries. An unfinished membership change stores its target voters in an entry that
         // a new leader may not have applied yet. Ignore the error that a missing majority causes here. The later check
         // of the voters fails too, and names the missing member.
-        let _ = member.catch_up(Consistency::Linearizable).await;
+        let _ = member.catch_up_at_any_level().await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;
         let record = member.peek(Space::System, KEY);
@@ -143,9 +142,7 @@ impl<'a> VoterChange<'a> {
                 let (registry, leaving) = (member.registry(), &goal.leaving);
                 registry.register_members(&self.membership, leaving).await?;
             }
-            if member.has_feature(Feature::StoredVoterChange)
-                && (takes_more || self.stored != Revision::ZERO)
-            {
+            if takes_more || self.stored != Revision::ZERO {
                 let txn = guarded_put(KEY, self.stored, goal);
                 self.stored = member.write(txn.into()).await?;
             }

@@ -17,8 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::answer;
 use super::link::LinkError;
 use super::message::{Hello, HelloReply, PeerRequest};
-use crate::transport::wire::{self, FRAGMENTS_SINCE};
-use crate::transport::{Direction, Frame, NOT_AGREED, Part};
+use crate::transport::{Direction, Frame, NOT_AGREED, Part, wire};
 
 /// Once the unanswered requests on a connection total this many bytes, flow control applies: further requests wait
 /// until the peer acknowledges earlier data. Very short requests are exempt.
@@ -115,13 +114,10 @@ impl Connection {
         }
     }
 
-    /// Sends padding bytes to measure the link's rate. Does nothing if the agreed protocol version cannot split
-    /// messages into fragments, because the rate is measured from their acknowledgements.
+    /// Sends padding bytes to measure the link's rate.
     pub(super) async fn pad(&self, bytes: usize, deadline: Instant) {
-        if self.protocol.load(Ordering::Relaxed) >= FRAGMENTS_SINCE {
-            // This request is only padding. Ignore the reply, which is always an "unknown message" error.
-            let _ = self.exchange(PADDING, vec![0; bytes].into(), deadline).await;
-        }
+        // Ignore the reply, which is always an "unknown message" error.
+        let _ = self.exchange(PADDING, vec![0; bytes].into(), deadline).await;
     }
 
     async fn exchange(&self, kind: u8, body: Bytes, deadline: Instant) -> Result<Frame, LinkError> {

@@ -269,7 +269,7 @@ impl Link {
     }
 
     /// Opens a connection to one address, and sends the greeting. The error has the reason for the failure, and a
-    /// second message if a daemon answered but is the wrong one or refuses this member.
+    /// second message if a daemon answered but is the wrong one, is too old or refuses this member.
     async fn open_at(
         &self,
         addr: &str,
@@ -288,6 +288,17 @@ impl Link {
             (error.to_message(), refusal)
         })?;
         match connection.greet(&self.hello, deadline).await {
+            Ok(HelloReply { versions, .. })
+                if versions.features < self.hello.versions.oldest_level() =>
+            {
+                let reason = message!(
+                    "group-member-too-old",
+                    "it runs portolan {theirs}, which is too old for a group with portolan {ours}",
+                    theirs = versions.name(),
+                    ours = self.hello.versions.name()
+                );
+                Err((reason.clone(), Some(reason)))
+            }
             Ok(HelloReply { id, protocol, .. }) => {
                 tracing::debug!(addr, id, protocol, "connected to a member");
                 Ok(connection)

@@ -15,7 +15,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::Error;
 use crate::member::Member;
-use crate::peers::link::LinkError;
 use crate::peers::message::RpcRequest;
 
 type RpcHandler = Arc<dyn Fn(Vec<u8>) -> AbortOnDropHandle<Vec<u8>> + Send + Sync>;
@@ -33,8 +32,6 @@ pub struct AskError {
     pub id: MemberId,
     /// Why the member did not answer.
     pub reason: Message,
-    /// Whether the member has answered that it does not know the topic, as an older release does.
-    pub is_unknown_topic: bool,
 }
 
 /// How long [`Member::ask`] waits. A plain [`Duration`] is [`AskTimeout::Answer`].
@@ -92,7 +89,7 @@ impl Member {
         question: Vec<u8>,
         timeout: impl Into<AskTimeout>,
     ) -> Result<Vec<u8>, AskError> {
-        let failed = |reason: Message| AskError { id, reason, is_unknown_topic: false };
+        let failed = |reason: Message| AskError { id, reason };
         let node = self.core().node_of(id);
         let node = node.ok_or_else(|| failed("not a member of this group".into()))?;
         let link = self.core().peers.link(id, &node);
@@ -101,10 +98,7 @@ impl Member {
             AskTimeout::Answer(timeout) => link.call(&request, timeout).await,
             AskTimeout::Silence(timeout) => link.call_until_silent(&request, timeout).await,
         };
-        answer.map_err(|error| AskError {
-            is_unknown_topic: matches!(error, LinkError::Remote(Error::UnknownTopic { .. })),
-            ..failed(error.to_message())
-        })
+        answer.map_err(|error| failed(error.to_message()))
     }
 
     pub(crate) async fn answer(&self, question: RpcRequest) -> Result<Vec<u8>, Error> {
@@ -112,7 +106,7 @@ impl Member {
         let handler = self.0.rpc_handlers.0.read().get(topic.as_str()).cloned();
         match handler {
             Some(handler) => match handler(body).await {
-                Ok(answer) => Ok(self.for_all_members(&answer).unwrap_or(answer)),
+                Ok(answer) => Ok(answer),
                 Err(ended) if ended.is_panic() => Err(Error::Interrupted {
                     what: Message::verbatim(topic),
                     reason: message!("group-internal-error", "an internal error has ended it"),

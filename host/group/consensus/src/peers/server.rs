@@ -269,8 +269,8 @@ async fn reply<M: PeerRequest>(frame: &Frame, handle: impl AsyncFnOnce(M) -> Ans
     }
 }
 
-/// Answers a greeting, unless the caller belongs to another group or expects another member. A member is identified by
-/// its id and its data directory, not by its address.
+/// Answers a greeting, unless the caller belongs to another group, expects another member or is too old. A member is
+/// identified by its id and its data directory, not by its address.
 async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<HelloReply, Error> {
     let group = &member.core().group;
     let (id, cluster) = (group.id, group.cluster());
@@ -293,6 +293,10 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
         if known != caller.id {
             return Err(Error::WrongMember { asked: caller.id, found: known });
         }
+    }
+    if hello.versions.features < group.versions.oldest_level() {
+        let (release, caller) = (group.versions.name(), hello.versions.name());
+        return Err(Error::CallerTooOld { id, release, caller });
     }
     let Some(protocol) = group.versions.common(&hello.versions) else {
         return Err(Error::NoCommonProtocol {

@@ -25,7 +25,7 @@ pub(crate) enum Direction {
     Reply,
 }
 
-/// Which part of a message a frame carries ([`super::wire`]). Protocol 1 has only whole messages.
+/// Which part of a message a frame carries ([`super::wire`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     /// The frame carries the whole message.

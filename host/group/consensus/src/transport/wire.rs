@@ -1,8 +1,7 @@
 //! Multiplexes frames on one connection, so that a short frame never waits for a long one.
 //!
 //! A long frame travels in fragments, which take turns with those of other long frames. The receiver acknowledges
-//! fragments with receipts, and the send window limits how many are unacknowledged. Short frames are sent at once. A
-//! member that does not speak [`FRAGMENTS_SINCE`] gets every frame whole.
+//! fragments with receipts, and the send window limits how many are unacknowledged. Short frames are sent at once.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -19,8 +18,8 @@ use tokio::time::Instant;
 use super::frame::{Direction, Frame, MAX_BODY, Part, invalid};
 use super::window::{MIN_FRAGMENT, Rate, Window};
 
-/// The first version of the protocol between members that can split long frames into fragments.
-pub(crate) const FRAGMENTS_SINCE: u8 = 2;
+/// The protocol version in the header of a receipt. The receiver does not read it.
+const RECEIPT_PROTOCOL: u8 = 2;
 /// A transfer without progress for this long counts as stalled. TCP has retransmitted a lost packet several times by
 /// then.
 const STALL: Duration = Duration::from_secs(10);
@@ -71,10 +70,9 @@ impl Sender {
         frame.body.len() > MIN_FRAGMENT && frame.body.len() > fitting()
     }
 
-    /// Queues a frame for sending. If `is_paced` is set and the frame's protocol version supports fragments, the frame
-    /// is sent only as the flow control window allows.
+    /// Queues a frame for sending. If `is_paced` is set, the frame is sent only as the flow control window allows.
     pub(crate) async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
-        if !is_paced || frame.protocol < FRAGMENTS_SINCE || self.is_closed() {
+        if !is_paced || self.is_closed() {
             return self.queue.send(frame.encode()).await.map_err(|_| Closed);
         }
         self.transfers().outgoing.push_back(frame);
@@ -180,7 +178,7 @@ impl Transfers {
             return Some(Frame {
                 id: std::mem::take(&mut self.owed),
                 kind: 0,
-                protocol: FRAGMENTS_SINCE,
+                protocol: RECEIPT_PROTOCOL,
                 direction: Direction::Reply,
                 part: Part::Receipt,
                 body: Bytes::new(),
@@ -283,7 +281,7 @@ mod tests {
         Frame {
             id,
             kind: 2,
-            protocol: FRAGMENTS_SINCE,
+            protocol: 2,
             direction: Direction::Request,
             part: Part::Whole,
             body: (0..bytes).map(|at| (at as u64 ^ id) as u8).collect(),
@@ -307,15 +305,6 @@ mod tests {
         sender.abandon(2);
         assert_eq!(receiver.next().await.unwrap(), Some(frame(1, 900_000)));
         assert!(receiver.shared.transfers.lock().incoming.is_empty());
-    }
-
-    #[tokio::test]
-    async fn a_member_without_fragments_gets_whole_frames() {
-        let (here, mut there) = tokio::io::duplex(1 << 20);
-        let (sender, ..) = open(here);
-        let old = Frame { protocol: FRAGMENTS_SINCE - 1, ..frame(1, 100_000) };
-        sender.send(old.clone(), true).await.unwrap();
-        assert_eq!(Frame::read(&mut there).await.unwrap(), Some(old));
     }
 
     #[test]

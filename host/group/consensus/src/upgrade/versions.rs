@@ -4,13 +4,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The first release of each feature level, starting with level 1. [`crate::Feature`] says what each level adds.
+use super::FeatureLevel;
+
+/// The first release of each feature level, starting with level 1. A release works beside its predecessor and
+/// nothing older, so a new entry also raises the oldest level that this daemon writes.
 pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
 /// The oldest and the newest version of the member-to-member protocol that this daemon speaks. Each release still
-/// speaks the newest version of the release before it. Version 2 has the same messages as version 1, but splits long
-/// ones into fragments.
-const PROTOCOLS: (u8, u8) = (1, 2);
+/// speaks the newest version of the release before it.
+const PROTOCOLS: (u8, u8) = (2, 2);
 
 /// What a member tells others about its version.
 ///
@@ -42,6 +44,16 @@ impl Default for Versions {
 }
 
 impl Versions {
+    /// The previous release's feature level. A daemon writes no older formats, and works with no older member.
+    pub(crate) fn oldest_level(&self) -> u32 {
+        self.features.saturating_sub(1)
+    }
+
+    /// The release that has the daemon's feature level. Some daemons report another version than that of their release.
+    pub(crate) fn name(&self) -> String {
+        FeatureLevel::new(self.features, self).release
+    }
+
     pub(crate) fn speaks(&self, protocol: u8) -> bool {
         let (oldest, newest) = self.protocols;
         (oldest..=newest).contains(&protocol)

@@ -16,7 +16,7 @@ use super::{Checkpoint, CheckpointError};
 use crate::machine::MIN_FREE_BYTES;
 use crate::reserve;
 use crate::snapshot::Image;
-use crate::state::{Changes, State};
+use crate::state::Changes;
 use crate::store::Store;
 
 /// The most bytes that a row takes in the rows file in addition to its key and value.
@@ -61,9 +61,7 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Starts the thread that writes the changes of `store` to disk once per `interval`. A checkpoint can also list
-    /// operations that changed no key, such as those of failed transactions. `may_note_void_ops` says whether all
-    /// members support that format.
+    /// Starts the thread that writes the changes of `store` to disk once per `interval`.
     ///
     /// # Errors
     /// When the system cannot start a thread.
@@ -72,10 +70,9 @@ impl Checkpointer {
         store: Arc<Store>,
         interval: Duration,
         metrics: CheckpointMetrics,
-        may_note_void_ops: fn(&State) -> bool,
     ) -> std::io::Result<Self> {
         let (jobs, inbox) = channel();
-        let worker = CheckpointThread { checkpoint, store, interval, metrics, may_note_void_ops };
+        let worker = CheckpointThread { checkpoint, store, interval, metrics };
         let (living, alive) = watch::channel(());
         let thread = std::thread::Builder::new().name("checkpoint".into()).spawn(move || {
             let _living = living;
@@ -127,7 +124,6 @@ struct CheckpointThread {
     store: Arc<Store>,
     interval: Duration,
     metrics: CheckpointMetrics,
-    may_note_void_ops: fn(&State) -> bool,
 }
 
 impl CheckpointThread {
@@ -180,11 +176,7 @@ impl CheckpointThread {
             && reserve::shortfall(root, live + MIN_FREE_BYTES as u64) == 0;
         let keys: u64 = changes.rows.keys().map(|(_, key)| key.len() as u64 + ROW_FRAMING).sum();
         reserve::provide(root, changed + keys);
-        let catalogue = &self.checkpoint.catalogue;
-        let noted = match (self.may_note_void_ops)(&image.0) {
-            true => catalogue.note_void_ops(changes.applied, &changes.void),
-            false => Ok(()),
-        };
+        let noted = self.checkpoint.catalogue.note_void_ops(changes.applied, &changes.void);
         let written = noted.and_then(|()| {
             if rewrites {
                 return self.checkpoint.rewrite(&image.0);

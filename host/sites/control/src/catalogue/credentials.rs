@@ -125,12 +125,6 @@ impl Credentials<'_> {
         let (shown, key) = (credential.check()?, self.key()?);
         if shown.origin != Credential::CHECKS {
             check_unused(&self.0.member, &shown.name).await?;
-        } else if !self.0.has_client_trials() {
-            return Err(SitesError::Conflict(message!(
-                "dns-needs-release-all-members",
-                "`{field}` needs this release on all members; finish the upgrade, and try again",
-                field = "origin: checks"
-            )));
         }
         let stored = put(self.0, &shown.name, if_match, |before: Option<&SealedCredential>| {
             let sealed_value =

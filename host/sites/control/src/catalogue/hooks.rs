@@ -43,10 +43,6 @@ impl Hooks<'_> {
         if_match: Option<Revision>,
     ) -> Result<Stored<Hook>, SitesError> {
         hook.check()?;
-        self.0.store.check_mode(hook.mode)?;
-        if hook.is_outside_plans() {
-            self.0.store.check_resources_known("on")?;
-        }
         check_site(self.0, "site", hook.site.as_deref()).await?;
         if let Some(call) = &hook.call {
             self.0.credentials().of(call).await?;

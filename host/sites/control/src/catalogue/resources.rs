@@ -140,8 +140,6 @@ impl Resources<'_> {
     ) -> Result<Stored<ResourceView>, SitesError> {
         let (store, fleet) = (&self.0.store, &self.0.forecaster.fleet);
         given.check()?;
-        store.check_resources_known("plugin")?;
-        store.check_mode(given.mode)?;
         for (instance, place) in &given.placement {
             check_site(self.0, &format!("placement.{instance}.site"), place.site.as_deref())
                 .await?;

@@ -28,9 +28,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     let (latest, mut known) = watch::channel(AllFollowers::new());
     let exchanges = async {
         loop {
-            if sites.store.is_upgraded() {
-                worker.report(&exchange(sites).await.map(|it| latest.send_replace(it)));
-            }
+            worker.report(&exchange(sites).await.map(|it| latest.send_replace(it)));
             let pause = if latest.borrow().is_empty() { RARELY } else { OFTEN };
             sleep_until(next_beat(pause)).await;
         }

@@ -34,12 +34,9 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     loop {
         sleep(pause).await;
         let began = Instant::now();
-        let mut awaits_confirmation = false;
-        if sites.store.is_upgraded() {
-            let result = Box::pin(update(sites, &mut last)).await;
-            worker.report(&result);
-            awaits_confirmation = result.unwrap_or(false);
-        }
+        let result = Box::pin(update(sites, &mut last)).await;
+        worker.report(&result);
+        let awaits_confirmation = result.unwrap_or(false);
         // Evaluate the sites again soon if one has a new risk, because a risk raises an alert only after a second
         // evaluation confirms it. The usual long pause would double the time until that alert.
         pause = match awaits_confirmation {

@@ -58,9 +58,6 @@ impl<'a> StepRun<'a> {
         if matches!(step.kind, StepKind::MoveMasters | StepKind::Verify) && self.moves_masters() {
             self.add_stalls().await;
         }
-        if !self.sites.store.keeps_evidence() {
-            self.findings.unproven.clear();
-        }
         // A forced site move skips a failed hook only if its server cannot be reached. A refusal from a server that
         // answers still fails the step.
         if let (StepEnd::Failed(_), Some(hook), true) = (&end, &step.hook, self.plan.force)

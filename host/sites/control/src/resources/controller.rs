@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::LostRace as _;
-use portolan_consensus::{Feature, Revision, Worker};
+use portolan_consensus::{Revision, Worker};
 use portolan_site_model::{
     Effort, Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError,
     Trial,
@@ -108,9 +108,7 @@ async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     let observation = async {
         forecaster.fleet.existing(store, name).await?.observe(&before, &layout.book).await
     };
-    let mut after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
-    after.switched_ms.take_if(|_| !store.member.has_feature(Feature::Effects));
-    after.furthest.retain(|_| store.member.has_feature(Feature::FurthestStandby));
+    let after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
     let now_ms = after.observed_ms;
     let has_new_figures = age_ms(before.observed_ms, now_ms) >= FIGURES_EVERY_MS
         && (&after.instances, &after.error) != (&before.instances, &before.error);
@@ -265,7 +263,7 @@ async fn conclude(
     let end = |it: &mut ResourceState| {
         if it.order.take_if(|it| it == order).is_some() {
             it.failure.clone_from(&failure);
-            it.loss = lag.clone().filter(|_| store.member.has_feature(Feature::RecordAttributes));
+            it.loss.clone_from(&lag);
         }
     };
     states::change(store, name, &events, end).await.map(drop)

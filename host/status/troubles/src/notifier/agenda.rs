@@ -42,7 +42,6 @@ pub(crate) struct Findings {
 pub(super) struct ReportedAlarms {
     alarms: Alarms,
     /// For each recent incident or automatic action, the number of the last message about it that the webhook received.
-    /// Stored only if the group's feature level is at least 3.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     heard: BTreeMap<String, u32>,
 }

@@ -3,7 +3,7 @@
 
 use portolan_alerts::SendError;
 use portolan_consensus::documents::{DocumentError, PutDocument as _, revision_of};
-use portolan_consensus::{Consistency, Feature, Revision, Txn};
+use portolan_consensus::{Consistency, Revision, Txn};
 use portolan_types::{
     Document, MemberId, Message, ToMessage as _, Trouble, TroubleKind, message, now_ms,
 };
@@ -19,7 +19,7 @@ pub(super) fn key(name: &str) -> String {
     format!("{PREFIX}{name}")
 }
 
-/// The time and reason of the first in a series of failed deliveries to a webhook. Stored from feature level 3.
+/// The time and reason of the first in a series of failed deliveries to a webhook.
 #[derive(Serialize, Deserialize)]
 struct Failure {
     since_ms: u64,
@@ -40,9 +40,7 @@ impl Webhooks {
         let (read, exists) = (revision_of(&stored), self.member.modified(SPACE, own));
         let txn = match (stored, error) {
             (Some(_), None) => Txn::new().delete(SPACE, key.as_str()),
-            (None, Some(error))
-                if exists != Revision::ZERO && self.member.has_feature(Feature::Timeline) =>
-            {
+            (None, Some(error)) if exists != Revision::ZERO => {
                 let failure = Failure { since_ms: now_ms(), reason: error.to_message() };
                 Txn::new().guard(SPACE, own.as_str(), exists).put_if(SPACE, key, read, &failure)
             }

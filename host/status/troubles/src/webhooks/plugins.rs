@@ -1,9 +1,8 @@
 //! Checks webhooks against the notifier plugins that they use.
 
 use portolan_alerts::{Webhook, WebhookError};
-use portolan_consensus::{Consistency, Feature};
+use portolan_consensus::Consistency;
 use portolan_sandbox::Plugin;
-use portolan_steering::SteeringError;
 use portolan_types::{Message, ToMessage as _, message};
 
 use super::{PREFIX, Webhooks};
@@ -46,13 +45,6 @@ impl Webhooks {
         let Some(binding) = webhook.binding() else {
             return Ok(());
         };
-        if !self.member.has_feature(Feature::Notifiers) {
-            let reason = message!(
-                "status-plugin-needs-release-all-members",
-                "`plugin` needs this release on all members; finish the upgrade, and try again"
-            );
-            return Err(SteeringError::Unavailable(reason.to_owned()).into());
-        }
         self.sender.check(webhook, version).await?;
         let refusal = |reason| WebhookError::new("plugin", reason).into();
         self.adopter.adopt(&binding.plugin, &user(webhook), refusal).await

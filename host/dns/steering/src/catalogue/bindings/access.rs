@@ -1,7 +1,6 @@
 //! Rules for the settings with which a provider connects to its API: which of them need an extra permission to change,
 //! and when they can be set.
 
-use portolan_consensus::Member;
 use portolan_sandbox::Access;
 use portolan_steering_store::{Binding, SteeringError};
 use portolan_types::message;
@@ -9,7 +8,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::BindingView;
-use crate::catalogue::{check_level, input};
+use crate::catalogue::input;
 
 /// The provider fields that, like `hosts`, can be changed only with the permission to grant plugins access. They
 /// control who can see the credentials in transit, which file the members read, and how many resources a plugin may
@@ -39,13 +38,8 @@ impl BindingView {
     }
 }
 
-/// Refuses connection settings (proxy, certificates, limits) for the embedded DNS server, and while older members
-/// cannot read them.
-pub(super) fn check_access(
-    member: &Member,
-    binding: &Binding,
-    is_local: bool,
-) -> Result<(), SteeringError> {
+/// Refuses connection settings (proxy, certificates, limits) for the embedded DNS server.
+pub(super) fn check_access(binding: &Binding, is_local: bool) -> Result<(), SteeringError> {
     let access = json!(binding.access);
     let fields = access.as_object().into_iter().flat_map(|it| it.keys());
     let login = binding.proxy_login.as_ref().map(|_| "proxy_login");
@@ -58,8 +52,7 @@ pub(super) fn check_access(
                 "the provider local sends no requests; leave it out"
             ),
         )),
-        Some(field) => check_level(member, field, true),
-        None => Ok(()),
+        _ => Ok(()),
     }
 }
 

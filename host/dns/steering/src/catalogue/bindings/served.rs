@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::PutDocument as _;
-use portolan_consensus::{Feature, Space, Txn};
+use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, ZoneName};
 use portolan_steering_store::{
     CopyHolder, MAX_COPIES, OwnedSets, Scope, Serves, ServicesAt, SteeringError, SteeringStore,
@@ -78,13 +78,6 @@ async fn why_not_beside(
     store: &SteeringStore,
     zone: &ZoneName,
 ) -> Result<Option<Message>, SteeringError> {
-    if !store.member.has_feature(Feature::Mirrors) {
-        let reason = message!(
-            "dns-second-provider-needs-release-all",
-            "a second provider needs this release on all members; finish the upgrade, and try again"
-        );
-        return Ok(Some(reason.to_owned()));
-    }
     let names = store.at_names::<ServicesAt>(zone, &Scope::Zone, Stale);
     for name in names.await?.into_documents().flat_map(|it| it.services) {
         let service = store.load_service(&name, Stale).await?;

@@ -21,8 +21,8 @@ use serde_json::Value;
 
 use super::Records;
 use crate::catalogue::conflicts::{leave_the_line, record_of};
+use crate::catalogue::input;
 use crate::catalogue::lines::check_lines;
-use crate::catalogue::{check_level, input};
 use crate::changes::Recorder;
 
 /// The approximate storage overhead of a record set and of each of its values, apart from the contents. Bytes.
@@ -228,9 +228,6 @@ impl Records {
         let services = read.services.at(&name.write.name);
         for (index, change) in &name.changes {
             let Some(set) = &change.after else { continue };
-            check_level(&self.store.member, "\"enabled\": false for all values", !set.serves())?;
-            check_level(&self.store.member, "name", !set.key.name.is_plain())?;
-            check_level(&self.store.member, "attributes", !set.attributes.is_empty())?;
             if services.is_some() {
                 indices.push(*index);
                 written.push(set.clone());
@@ -313,7 +310,7 @@ impl ZoneReading {
     }
 
     /// Returns the zone's summary document with its record set count updated for `changes`. Concurrent edits can make
-    /// the count inexact, but only older releases use it.
+    /// the count inexact, but only the audit log shows it.
     fn head_after(&self, changes: &[SetChange]) -> ZoneRecords {
         let before = match self.is_whole {
             true => self.desired.iter().map(|(_, it)| it.records.len()).sum(),

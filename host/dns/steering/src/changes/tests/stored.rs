@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::encode;
-use portolan_consensus::{Feature, Member, Revision, Space, Txn, testing};
+use portolan_consensus::{Member, Revision, Space, Txn, testing};
 use portolan_dns::fixtures::{desired, zone};
 use portolan_steering_store::{DesiredSets, SteeringStore};
 use portolan_types::{ErrorKind, now_ms};
@@ -24,10 +24,6 @@ async fn store_in(data: &TempDir) -> SteeringStore {
     let mut options = testing::options(data.path());
     options.limits.max_live_bytes = LIMIT;
     let member = Member::start(options).await.unwrap();
-    let mut level = member.watch(Space::System, "features", Revision::LATEST);
-    while !member.has_feature(Feature::ChangeHistory) {
-        level.next().await.unwrap();
-    }
     SteeringStore::new(member)
 }
 

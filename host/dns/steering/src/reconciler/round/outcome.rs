@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
 use portolan_dns::{
     Action, BindingName, DomainName, Outcome, ProviderError, RecordData, RecordSet, ZoneName,
@@ -111,7 +110,6 @@ impl Round<'_> {
             return Ok(());
         }
         let store = &self.reconciler.store;
-        let is_named = store.member.has_feature(Feature::Mirrors);
         let (mut applied, at_ms) = (History::default(), now_ms());
         for (action, result) in results {
             ownership::learn(&mut index.owned, action, result, at_ms);
@@ -128,7 +126,7 @@ impl Round<'_> {
             applied.entries.push_front(HistoryEntry {
                 at_ms,
                 by: store.member.id(),
-                provider: is_named.then(|| survey.origin.binding.clone()),
+                provider: Some(survey.origin.binding.clone()),
                 action: action.kind.as_str().to_owned(),
                 key: action.key.clone(),
                 before: action.before.as_ref().map(|set| set.data.clone()),

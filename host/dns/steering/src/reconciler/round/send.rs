@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portolan_consensus::{Error, Feature, Txn};
+use portolan_consensus::{Error, Txn};
 use portolan_dns::{
     Action, ActionKind, Change, DnsProvider as _, DomainName, Omission, Outcome, ProviderError,
     batches, ownership,
@@ -32,9 +32,6 @@ impl Round<'_> {
         survey: &Survey,
     ) -> Result<Vec<DomainName>, SteeringError> {
         let (store, mut again) = (&self.reconciler.store, Vec::new());
-        if !store.member.has_feature(Feature::RecordAttributes) {
-            return Ok(again);
-        }
         for (txn, _) in per_name::transactions(self.copy, &survey.attributes, |txn, _| txn) {
             store.commit(txn).await?;
         }
