@@ -1,4 +1,6 @@
-//! A minimal XML parser for Route 53's replies: elements, text, and the five predefined entities.
+//! Route 53's XML, as a tree of elements and their texts.
+
+use roxmltree::{Document, Node};
 
 /// The maximum depth of elements. The service's replies are less than ten levels deep.
 const MAX_DEPTH: usize = 20;
@@ -24,102 +26,21 @@ impl Element {
     }
 }
 
-/// Parses a whole document and returns its root element, or `None` if it is incomplete or uses other
-/// parts of XML.
+/// Parses a whole document and returns its root element, or `None` if it is malformed, has a DTD or is too deep.
 pub(crate) fn parse(document: &str) -> Option<Element> {
-    let mut rest = document.trim_start_matches('\u{feff}').trim_ascii_start();
-    while let Some(after) = skip_remark(rest) {
-        rest = after.trim_ascii_start();
-    }
-    let (root, after) = element(rest, 0)?;
-    after.trim_ascii().is_empty().then_some(root)
+    element(Document::parse(document).ok()?.root_element(), 0)
 }
 
-/// Skips an XML declaration or comment, and returns the text that follows it.
-fn skip_remark(rest: &str) -> Option<&str> {
-    let (inside, end) = match rest.strip_prefix("<?") {
-        Some(inside) => (inside, "?>"),
-        None => (rest.strip_prefix("<!--")?, "-->"),
-    };
-    Some(inside.split_once(end)?.1)
-}
-
-/// Parses the element at the start of the text, and returns it with the remaining text.
-fn element(rest: &str, depth: usize) -> Option<(Element, &str)> {
-    let (tag, mut rest) = tag(rest.strip_prefix('<')?)?;
-    let (tag, is_empty) = match tag.strip_suffix('/') {
-        Some(tag) => (tag, true),
-        None => (tag, false),
-    };
-    let mut element =
-        Element { name: tag.split_ascii_whitespace().next()?.to_owned(), ..Element::default() };
-    if is_empty {
-        return Some((element, rest));
-    }
-    if depth == MAX_DEPTH {
+fn element(node: Node, depth: usize) -> Option<Element> {
+    if depth > MAX_DEPTH {
         return None;
     }
-    loop {
-        let (text, _) = rest.split_once('<')?;
-        unescape(text, &mut element.text)?;
-        rest = &rest[text.len()..];
-        if let Some(closing) = rest.strip_prefix("</") {
-            let (name, after) = closing.split_once('>')?;
-            return (name.trim_ascii_end() == element.name).then_some((element, after));
-        }
-        if let Some(inside) = rest.strip_prefix("<![CDATA[") {
-            let (text, after) = inside.split_once("]]>")?;
-            element.text.push_str(text);
-            rest = after;
-        } else if let Some(after) = skip_remark(rest) {
-            rest = after;
-        } else {
-            let (child, after) = self::element(rest, depth + 1)?;
-            element.children.push(child);
-            rest = after;
-        }
-    }
-}
-
-/// Splits the text at the next `>` that is not in quotation marks, into the tag's content and the rest.
-fn tag(rest: &str) -> Option<(&str, &str)> {
-    let mut quote = None;
-    for (at, character) in rest.char_indices() {
-        match (quote, character) {
-            (None, '>') => return Some((&rest[..at], &rest[at + 1..])),
-            (None, '"' | '\'') => quote = Some(character),
-            (Some(open), _) if open == character => quote = None,
-            _ => {}
-        }
-    }
-    None
-}
-
-/// Appends `text` to `into` with its entities and character references decoded.
-fn unescape(text: &str, into: &mut String) -> Option<()> {
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once('&') {
-        into.push_str(before);
-        let (name, after) = after.split_once(';')?;
-        into.push(match name {
-            "amp" => '&',
-            "lt" => '<',
-            "gt" => '>',
-            "quot" => '"',
-            "apos" => '\'',
-            _ => {
-                let number = name.strip_prefix('#')?;
-                let code = match number.strip_prefix('x') {
-                    Some(hex) => u32::from_str_radix(hex, 16).ok()?,
-                    None => number.parse().ok()?,
-                };
-                char::from_u32(code)?
-            }
-        });
-        rest = after;
-    }
-    into.push_str(rest);
-    Some(())
+    let children = node.children().filter(Node::is_element);
+    Some(Element {
+        name: node.tag_name().name().to_owned(),
+        text: node.children().filter(Node::is_text).filter_map(|it| it.text()).collect(),
+        children: children.map(|it| element(it, depth + 1)).collect::<Option<_>>()?,
+    })
 }
 
 /// Escapes a text for use as the content of an XML element.
@@ -156,6 +77,7 @@ mod tests {
             assert_eq!(parse(crooked), None, "{crooked}");
         }
         assert_eq!(parse(&"<a>".repeat(100_000)), None);
+        assert_eq!(parse(&("<a>".repeat(100_000) + &"</a>".repeat(100_000))), None);
     }
 
     #[test]
