@@ -114,7 +114,7 @@ async fn import(home: &Path, file: &Path, database: Database) -> (Daemon, f64, f
     sleep(SETTLE).await;
     let (before, began) = (daemon.running().resident_bytes(), Instant::now());
     let mut command = Command::new(binary());
-    command.args(["dns", "lines", "import", "all"]).arg(file);
+    command.args(["dns", "line", "import", "all"]).arg(file);
     command.env("PORTOLAN_SERVER", format!("http://{}", daemon.address()));
     let output = command.output().expect("run the import");
     let said = String::from_utf8_lossy(&output.stdout);

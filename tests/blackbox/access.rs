@@ -120,16 +120,16 @@ async fn tokens_let_in_until_they_expire_or_are_revoked_and_leave_no_trace() {
     let me = ask(&member, &admin, "whoami").await.done();
     assert!(me.starts_with("You are admin, by your token.\nRole admin"), "{me}");
 
-    let new = ask(&member, &admin, "token new ci --role reader --expires 30d").await;
+    let new = ask(&member, &admin, "token create ci --role reader --expires 30d").await;
     assert!(new.stderr.contains("never shown again"), "{}", new.stderr);
     let reader = new.done().trim().to_owned();
     assert!(reader.starts_with("ptl_") && reader.len() == 47, "{} bytes", reader.len());
     let refused = ask(&member, &reader, "token list").await.refused();
     assert!(refused.contains("token ci (role reader) may not read tokens and roles"), "{refused}");
     assert!(refused.contains("--allow access:read &&"), "{refused}");
-    assert_eq!(ask(&member, &reader, "dns sites list").await.code, Some(0));
+    assert_eq!(ask(&member, &reader, "site list").await.code, Some(0));
 
-    let short = ask(&member, &admin, "token new short --role reader --expires 1s").await;
+    let short = ask(&member, &admin, "token create short --role reader --expires 1s").await;
     let short = short.done().trim().to_owned();
     eventually("the token expires", async || {
         let answer = ask(&member, &short, "whoami").await;
@@ -140,11 +140,11 @@ async fn tokens_let_in_until_they_expire_or_are_revoked_and_leave_no_trace() {
     })
     .await;
 
-    let revoked = ask(&member, &admin, "token revoke ci").await.done();
+    let revoked = ask(&member, &admin, "token delete ci").await.done();
     assert_eq!(revoked, "token ci is revoked\n");
     assert_eq!(status(&member, &reader, "/api/v1/status").await, 401);
     // A token that is pasted where its name belongs.
-    let pasted = ask(&member, &admin, &format!("token revoke {reader}")).await;
+    let pasted = ask(&member, &admin, &format!("token delete {reader}")).await;
     assert!(!pasted.stderr.contains(&reader[4..]), "{}", pasted.stderr);
     let listed = ask(&member, &admin, "token list").await.done();
     assert!(listed.contains("portolan init") && listed.contains("expired"), "{listed}");
@@ -198,7 +198,7 @@ async fn a_custom_role_allows_only_the_actions_in_its_rules() {
     assert_eq!(ask(&member, &admin, set).await.done(), "role shop is set\n");
     let shown = ask(&member, &admin, "role show shop").await.done();
     assert_eq!(shown, "keys:read,write:shop/*\nmetrics:read\n");
-    let token = ask(&member, &admin, "token new till --role shop").await;
+    let token = ask(&member, &admin, "token create till --role shop").await;
     let token = token.done().trim().to_owned();
 
     let bearer = format!("Bearer {token}");
@@ -214,7 +214,7 @@ async fn a_custom_role_allows_only_the_actions_in_its_rules() {
 
     let used = ask(&member, &admin, "role delete shop").await;
     assert_eq!(used.code, Some(4), "{}", used.stderr);
-    let missing = ask(&member, &admin, "token new b --role no-role").await;
+    let missing = ask(&member, &admin, "token create b --role no-role").await;
     assert_eq!(missing.code, Some(3), "{}", missing.stderr);
 }
 
@@ -240,7 +240,7 @@ async fn a_token_file_founds_a_group_and_all_members_know_its_tokens() {
     let me = ask(&first, SECRET, "whoami").await.done();
     assert!(me.contains("the token of this member's configuration"), "{me}");
     assert_eq!(status(&second, SECRET, "/metrics").await, 401, "it is the first one's alone");
-    let token = ask(&first, SECRET, "token new ops --role operator").await;
+    let token = ask(&first, SECRET, "token create ops --role operator").await;
     let token = token.done().trim().to_owned();
     let becomes = async |wanted: u16| {
         eventually(&format!("the second member answers {wanted}"), async || {
@@ -252,7 +252,7 @@ async fn a_token_file_founds_a_group_and_all_members_know_its_tokens() {
         .await;
     };
     becomes(200).await;
-    ask(&first, SECRET, "token revoke ops").await.done();
+    ask(&first, SECRET, "token delete ops").await.done();
     becomes(401).await;
     assert!(!first.log().contains(SECRET));
 }
@@ -264,7 +264,7 @@ async fn a_member_reports_that_it_alone_requires_no_token() {
     lax.start_ready().await;
     let mut strict = Daemon::new(home.path(), 2).join(&lax.address());
     strict.start_ready().await;
-    ran("token new ops --role admin", &[("PORTOLAN_SERVER", &lax.address())]).await.done();
+    ran("token create ops --role admin", &[("PORTOLAN_SERVER", &lax.address())]).await.done();
     let reports = async |wanted: bool| {
         eventually(&format!("the difference is reported: {wanted}"), async || {
             let status = lax.client().get("/api/v1/status").await.body;

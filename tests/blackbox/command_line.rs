@@ -128,7 +128,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
 
     // A node that does not get a change is a warning, not a failure.
     one.kill();
-    let remove = format!("node remove shop/cart 1 {}", three.id().await);
+    let remove = format!("node delete shop/cart 1 {}", three.id().await);
     let removed = stage.portolan(&remove).await;
     let warning = format!("portolan: warning: node {} has not received", one.addr());
     assert!(removed.stderr.starts_with(&warning), "{}", removed.stderr);
@@ -181,7 +181,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
     .await;
     let behind = stage.portolan("migrate ns/c 150 --to 1").await.done();
     let second = behind.trim_start_matches("queued as migration ").trim();
-    let listed = stage.portolan("migrate list ns/c").await.done();
+    let listed = stage.portolan("migration list ns/c").await.done();
     let header = listed.lines().next().unwrap().split_whitespace();
     let header: Vec<&str> = header.take(5).collect();
     assert_eq!(header, ["ID", "SLOTS", "TO", "STATE", "DONE"], "{listed}");
@@ -215,7 +215,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
 
     release_migration(&stage.nodes[0]).await;
     let listed = eventually("the first migration is done", async || {
-        let listed = stage.portolan("migrate list ns/c").await.done();
+        let listed = stage.portolan("migration list ns/c").await.done();
         let words = listed.lines().map(|line| line.split_whitespace().collect());
         let mut rows = words.filter(|row: &Vec<&str>| row[0] == first);
         match rows.next().is_some_and(|row| row[3] == "done") {
@@ -246,15 +246,17 @@ async fn a_manual_failover_is_printed_and_listed_in_the_events() {
     assert_eq!(told, format!("node {id} is the master of shard 0 of ns/c\n"));
 
     let event = stage.event("failover").await;
-    let events = stage.portolan("events ns/c").await.done();
-    let line = events.lines().find(|line| line.contains(" failover "));
-    let (time, rest) = line.unwrap().split_once(' ').unwrap();
+    let text = event["text"].as_str().unwrap();
+    let line = eventually("the timeline has the failover", async || {
+        let entries = stage.portolan("timeline --subject ns/c").await.done();
+        entries.lines().find(|line| line.contains(text)).map(str::to_owned).ok_or(entries)
+    })
+    .await;
+    let (time, rest) = line.split_once(' ').unwrap();
     assert!(time.starts_with("20") && time.ends_with('Z'), "{time}");
-    let (kind, text) = rest.split_once(' ').unwrap();
-    assert_eq!((kind, json!(text.trim())), ("failover", event["text"].clone()));
-    let json = stage.portolan("events ns/c --json").await.json();
-    let kinds = json["events"].as_array().unwrap().iter();
-    assert!(kinds.map(|event| &event["kind"]).any(|kind| kind == "failover"));
+    assert!(rest.starts_with("database "), "{rest}");
+    let json = stage.portolan("timeline --subject ns/c --json").await.json();
+    assert!(json["entries"].as_array().unwrap().iter().any(|entry| entry["event"] == "failover"));
 }
 
 #[tokio::test]
@@ -270,7 +272,7 @@ async fn every_failure_is_a_sentence_and_has_its_exit_code() {
         ("namespace list --server ftp://a", 2, "ftp is not supported"),
         ("cluster show ns/none", 3, "does not exist"),
         ("cluster list none", 3, "does not exist"),
-        ("migrate cancel ns/c 99", 3, "99"),
+        ("migration cancel ns/c 99", 3, "99"),
         ("namespace create ns", 4, "already existed"),
         (&nobody, 5, "cannot reach http://127.0.0.1:"),
     ] {

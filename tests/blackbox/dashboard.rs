@@ -280,7 +280,7 @@ async fn every_metric_and_label_of_the_dashboard_is_exported() {
     assert_eq!(reply.status, 200, "{}", reply.body);
     let url = format!("http://{}/", nowhere.address());
     let hook = json!({"url": url, "allow_private": true});
-    let reply = client.put("/api/v1/dns/webhooks/night", &hook).await;
+    let reply = client.put("/api/v1/webhooks/night", &hook).await;
     assert_eq!(reply.status / 100, 2, "{}", reply.body);
 
     // Somebody changes a record by hand, and a line goes to another site.

@@ -209,7 +209,7 @@ async fn hundreds_of_sites_take_one_transaction_and_only_unneeded_ones_are_prune
 }
 
 async fn what_the_group_keeps_is_no_drift(git: &Repository, group: &Cluster) {
-    git.run(group, "dns site drain b", 0).await;
+    git.run(group, "site drain b", 0).await;
     git.run(group, "dns record set example.com _acme-challenge TXT token --ttl 60", 0).await;
     git.run(group, "diff state --prune", 0).await;
     git.replace("state/sites.yaml", "Site B", "Beijing");

@@ -53,9 +53,9 @@ impl Shop {
         let listeners = [SH, BJ, HK].map(listen).into();
         let check = json!({"type": "tcp", "port": port.number(), "up_after": 1});
         let shop = Self { group, listeners, home, _port: port };
-        shop.run(&format!("dns site set sh --line CT --line CU --line default --ipv4 {SH}")).await;
-        shop.run(&format!("dns site set bj --fallback 1 --ipv4 {BJ}")).await;
-        shop.run(&format!("dns site set hk --fallback 2 --ipv4 {HK}")).await;
+        shop.run(&format!("site set sh --line CT --line CU --line default --ipv4 {SH}")).await;
+        shop.run(&format!("site set bj --fallback 1 --ipv4 {BJ}")).await;
+        shop.run(&format!("site set hk --fallback 2 --ipv4 {HK}")).await;
         let service = json!({"zone": "shop.test", "record": "www", "types": ["A"], "check": check});
         let reply = shop.group.client(0).put("/api/v1/dns/services/shop", &service).await;
         assert!(reply.status < 300, "{}", reply.body);
@@ -130,7 +130,7 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     shop.answers(CT, SH).await;
     let reason = "the policy shed-load: sh is over its capacity";
     shop.shows("dns service show shop", reason).await;
-    shop.shows("dns event list", reason).await;
+    shop.shows("timeline", reason).await;
 
     let state = shop.home.path().join("state.yaml");
     let exported = shop.run("export").await;
@@ -144,7 +144,7 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     shop.group.restart_all().await;
     shop.run("dns service report shop --demand CT=400").await;
     shop.answers(CU, SH).await;
-    let events = shop.run("dns event list").await;
+    let events = shop.run("timeline --kind line").await;
     assert_eq!(
         events.matches("CU (ipv4) goes from").count(),
         2,
@@ -171,18 +171,18 @@ async fn a_dead_sites_lines_move_although_the_policy_hangs_or_lies() {
     .await;
     shop.answers(CT, HK).await;
 
-    shop.run("dns site force bj down").await;
+    shop.run("site force bj down").await;
     shop.shows("status", "gets bj, which is not among its candidates").await;
     shop.is_in_trouble(true).await;
     shop.answers(CT, SH).await;
     // With time for several of the leader's passes, none of which may repeat the call.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     let calls = shop.calls().await;
-    shop.run("dns site set sh --name Shanghai").await;
+    shop.run("site set sh --name Shanghai").await;
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     assert!(calls > 0.0 && shop.calls().await == calls, "the input is the same");
 
-    shop.run("dns site resume bj").await;
+    shop.run("site resume bj").await;
     shop.is_in_trouble(false).await;
     shop.answers(CT, HK).await;
 

@@ -61,14 +61,14 @@ async fn a_member_is_added_promoted_made_the_leader_and_removed() {
     done(&cluster, "member demote 4").await;
     cluster.voters_are(&[1, 2, 3]).await;
     assert_ne!(cluster.leader().await, 3);
-    done(&cluster, "member remove 4").await;
+    done(&cluster, "member delete 4").await;
     let ids = listed(&cluster, 0, "id").await.unwrap();
     assert_eq!(ids, [1, 2, 3].map(|id| json!(id)));
     for (line, code, part) in [
-        ("member remove 4", 3, "[1, 2, 3]"),
+        ("member delete 4", 3, "[1, 2, 3]"),
         ("member promote 9", 3, "member 9 is not in the group"),
         ("member transfer 9", 3, "member 9 is not in the group"),
-        ("member address 2 nowhere", 1, "the port is missing"),
+        ("member set 2 --address nowhere", 1, "the port is missing"),
     ] {
         let (said, ended) = portolan(&cluster, line).await;
         assert_eq!(ended, Some(code), "{line}: {said}");
@@ -131,7 +131,7 @@ async fn a_member_changes_its_address_with_or_without_prior_notice_to_the_group(
     let mut cluster = Cluster::start().await;
     let follower = cluster.follower().await;
     let (id, port) = (cluster.members[follower].id(), Port::reserve());
-    let line = format!("member address {id} {}", port.address());
+    let line = format!("member set {id} --address {}", port.address());
     done(&cluster, &line).await;
     let client = cluster.client(follower);
     client.write("told", "and still there").await.unwrap();
@@ -146,7 +146,7 @@ async fn a_member_changes_its_address_with_or_without_prior_notice_to_the_group(
 
     // The address of another member is no place to go to.
     let taken = cluster.members[leader].address();
-    let (said, code) = portolan(&cluster, &format!("member address {id} {taken}")).await;
+    let (said, code) = portolan(&cluster, &format!("member set {id} --address {taken}")).await;
     assert_eq!(code, Some(4), "{said}");
 }
 

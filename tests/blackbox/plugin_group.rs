@@ -57,7 +57,7 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     runs(&client, "0.2.0").await;
     bind(&client, "ali", &binding(&service.url())).await;
     let mut logs = Command::new(binary());
-    logs.args(["plugin", "logs", "alidns", "-f", "--server", client.address()]);
+    logs.args(["plugin", "log", "alidns", "-f", "--server", client.address()]);
     let logs = Process::start("logs", logs, &home.path().join("logs"));
     writes(&client, &service, "before").await;
     prints(&logs, "ali, apply: changing a record name=before.example.com").await;
@@ -98,7 +98,7 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     // It comes back with other bytes, and with trust in them.
     let webhook = Stub::new([Answer::ok("")]).await;
     let set = client
-        .put("/api/v1/dns/webhooks/ops", &json!({"url": webhook.url(), "allow_private": true}))
+        .put("/api/v1/webhooks/ops", &json!({"url": webhook.url(), "allow_private": true}))
         .await;
     assert_eq!(set.status / 100, 2, "{}", set.body);
     put(other_directory.path(), "alidns.wasm", &alidns("9.0.0", |_| ()));
@@ -127,7 +127,7 @@ async fn an_account_is_checked_against_the_zones_of_its_credentials() {
     let mut account = binding(&service.url());
     let check = async |account: &serde_json::Value| {
         bind(&member.client(), "ali", account).await;
-        ask(&member, "dns providers check ali").await
+        ask(&member, "dns provider check ali").await
     };
     let table = check(&account).await.done();
     let words: Vec<&str> = table.split_whitespace().collect();

@@ -244,12 +244,12 @@ async fn a_plugin_is_installed_on_all_members_also_on_one_that_was_down() {
     let client = group.client(down);
     bind(&client, "ali", &binding("http://127.0.0.1:1")).await;
     let member = &group.members[down];
-    let refused = ask(member, "plugin remove alidns").await;
+    let refused = ask(member, "plugin delete alidns").await;
     assert_eq!(refused.code, CONFLICT, "{}", refused.stderr);
     let reason = "is used by the provider ali";
     assert!(refused.stderr.contains(reason), "{}", refused.stderr);
-    ask(member, "dns providers delete ali").await.done();
-    ask(member, "plugin remove alidns").await.done();
+    ask(member, "dns provider delete ali").await.done();
+    ask(member, "plugin delete alidns").await.done();
     eventually("nobody runs it any more", async || {
         let list = crate::plugins::plugins(&client).await?;
         list.is_empty().then_some(()).ok_or(format!("{list:?}"))

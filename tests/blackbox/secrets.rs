@@ -34,7 +34,7 @@ const HOLDERS: [&str; 6] = [
     "/api/v1/site-credentials/db",
     "/api/v1/access/tokens",
     "/api/v1/dns/providers/ali",
-    "/api/v1/dns/webhooks/ops",
+    "/api/v1/webhooks/ops",
     CLUSTER,
 ];
 
@@ -193,7 +193,7 @@ async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, RedisSe
         "url": format!("http://{}/send?access_token={HOOK}", nobody.address()),
         "format": "dingtalk", "secret": SIGNS, "allow_private": true,
     });
-    let hook = "/api/v1/dns/webhooks/ops";
+    let hook = "/api/v1/webhooks/ops";
     accepted(client, "PUT", hook, webhook).await;
     let tested = client.post(&format!("{hook}/test"), &Value::Null).await;
     assert!(tested.status >= 400, "{}", tested.body);

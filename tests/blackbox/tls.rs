@@ -258,7 +258,7 @@ async fn the_stolen_directory_of_a_removed_member_opens_no_door() {
     let mut group = Group::of(3).await;
     let mut removed = group.members.pop().unwrap();
     assert!(removed.stop().await.success());
-    let said = group.portolan("member remove 3").await;
+    let said = group.portolan("member delete 3").await;
     assert!(said.stderr.contains("portolan tls rotate"), "{}", said.stderr);
     said.done();
     group.first().client().write("secret", "kept").await.unwrap();
@@ -369,7 +369,7 @@ async fn a_certificate_of_a_client_takes_the_place_of_a_token() {
     let mut member = Daemon::new(home.path(), 1).config(&config);
     let shell = member.found();
     member.start_ready().await;
-    let let_in = "token new ops --role reader --certificate ops.example";
+    let let_in = "token create ops --role reader --certificate ops.example";
     portolan(&shell, let_in).await.done();
 
     let (address, authority) = (member.address(), authority_of(&member));

@@ -123,7 +123,6 @@ pub enum Command {
     #[command(flatten)]
     State(portolan_commands::apply::StateCommand),
     /// Print a completion script for a shell, such as `portolan completion bash`
-    #[command(alias = "completions")]
     Completion {
         /// The shell
         shell: Shell,

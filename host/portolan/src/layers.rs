@@ -20,7 +20,6 @@ use toml::de::{DeTable, DeValue, Deserializer};
 use toml::{Spanned, Table, Value};
 
 use crate::config::{Config, ConfigError};
-use crate::old_names::{self, OLD_NAMES};
 use crate::source::Source;
 
 /// The variable that names the configuration file.
@@ -132,14 +131,7 @@ impl Layers {
             let reason = in_plain_words(error.message());
             ConfigError::File { path: path.to_owned(), line, column, reason }
         };
-        let mut document = DeTable::parse(&text).map_err(wrong)?;
-        for name in OLD_NAMES {
-            if let Some((at, is_ignored)) = name.rename(document.get_mut()) {
-                let note = old_names::note(name.old, name.new, is_ignored);
-                let line = position(&text, at).0;
-                self.warnings.push(format!("{}:{line}: {note}", path.display()));
-            }
-        }
+        let document = DeTable::parse(&text).map_err(wrong)?;
         let mut found = Vec::new();
         keys("", document.get_ref(), &self.known, &mut found);
         for (key, at) in &found {
@@ -169,20 +161,7 @@ impl Layers {
     ) -> Result<(), ConfigError> {
         let paths = self.known.keys();
         let by_name = BTreeMap::from_iter(paths.map(|path| (env_name(path), path.clone())));
-        let mut variables: BTreeMap<String, String> = variables.into_iter().collect();
-        for name in OLD_NAMES {
-            let (old, new) = (env_name(name.old), env_name(name.new));
-            let Some(text) = variables.remove(&old).filter(|text| !text.is_empty()) else {
-                continue;
-            };
-            let is_ignored = variables.get(&new).is_some_and(|text| !text.is_empty());
-            self.warnings.push(old_names::note(&old, &new, is_ignored));
-            if !is_ignored {
-                let source = Source::Variable(old);
-                let value = read_text(name.new, (name.convert)(&text), &source)?;
-                self.set(name.new, value, source);
-            }
-        }
+        let variables: BTreeMap<String, String> = variables.into_iter().collect();
         for (name, text) in variables {
             if !name.starts_with("PORTOLAN_") || NOT_OPTIONS.contains(&name.as_str()) {
                 continue;

@@ -17,7 +17,6 @@ mod init;
 mod journal;
 mod keys;
 mod layers;
-mod old_names;
 mod options;
 pub mod panics;
 mod passphrase;

@@ -14,13 +14,6 @@ use crate::journal::Journal;
 /// Log directives that quieten some dependencies, because the daemon reports their events in its own words.
 const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,rustls=error,rustls_platform_verifier=off,sled=error";
 
-/// Log targets of earlier releases, each with the module that replaced that crate. Directives may use either name.
-const FORMER_CRATES: [(&str, &str); 3] = [
-    ("portolan_connections", "portolan_steering::connections"),
-    ("portolan_line_data", "portolan_steering::line_data"),
-    ("portolan_monitor", "portolan_steering::monitor"),
-];
-
 /// What is written to stderr, and how.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -58,15 +51,7 @@ impl LogOptions {
 /// a dependency overrides the default.
 pub fn filter(level: &str) -> Result<EnvFilter, ParseError> {
     let spans = portolan_trace::TARGET;
-    let level = Vec::from_iter(level.split(',').map(with_present_target)).join(",");
     EnvFilter::builder().parse(format!("{QUIET},{spans}=off,{level}"))
-}
-
-fn with_present_target(directive: &str) -> String {
-    let (name, rest) =
-        directive.split_at(directive.find([':', '[', '=']).unwrap_or(directive.len()));
-    let former = FORMER_CRATES.iter().find(|it| it.0 == name.trim_start());
-    format!("{}{rest}", former.map_or(name, |it| it.1))
 }
 
 /// Starts logging. Only the first call in a process succeeds.
@@ -98,26 +83,4 @@ pub enum TelemetryError {
     /// Another logger is installed in this process.
     #[error("cannot start logging: {0}")]
     Taken(#[from] TryInitError),
-}
-
-#[cfg(test)]
-mod tests {
-    use tracing::{Level, enabled};
-
-    use super::*;
-
-    #[test]
-    fn a_directive_for_a_former_crate_applies_to_its_module() {
-        let level =
-            "warn,portolan_monitor=debug,portolan_connections::calls=trace,portolan_line_data";
-        let all = tracing_subscriber::registry().with(filter(level).unwrap());
-        tracing::subscriber::with_default(all, || {
-            assert!(enabled!(target: "portolan_steering::monitor::probes", Level::DEBUG));
-            assert!(!enabled!(target: "portolan_steering::monitor::probes", Level::TRACE));
-            assert!(!enabled!(target: "portolan_steering::reconciler", Level::INFO));
-            assert!(enabled!(target: "portolan_steering::connections::calls", Level::TRACE));
-            assert!(!enabled!(target: "portolan_steering::connections::queue", Level::INFO));
-            assert!(enabled!(target: "portolan_steering::line_data", Level::TRACE));
-        });
-    }
 }

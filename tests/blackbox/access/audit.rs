@@ -47,7 +47,7 @@ async fn the_audit_says_what_was_changed_and_has_no_secret() {
         ("PUT", RECORDS, records(300), &["count: 1 -> 300", "; and at least"]),
         ("PUT", &emptied, records(0), &["?allow_empty=true", "count: 300 -> 0"]),
         ("POST", "/api/v1/namespaces?password=hunter2", json!({"namespace": "shop"}), &["?***", "namespace/shop"]),
-        ("PUT", "/api/v1/dns/webhooks/ops", hook, &["dingtalk"]),
+        ("PUT", "/api/v1/webhooks/ops", hook, &["dingtalk"]),
         ("DELETE", "/api/v1/dns/sites/sh", Value::Null, &[r#"intent: "forced-down" -> none"#]),
     ];
     for (method, path, body, _) in &changes {

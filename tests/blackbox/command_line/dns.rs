@@ -44,7 +44,7 @@ impl Scene {
         let url = scene.ali.url();
         // The stand-in has no name servers.
         let set = format!(
-            "dns providers set ali --plugin alidns --zone {} --setting endpoint={url} --host {url} --verify false \
+            "dns provider set ali --plugin alidns --zone {} --setting endpoint={url} --host {url} --verify false \
              --credential-file access-key-id={} --credential-env access-key-secret=THE_SECRET",
             zones[0],
             file.display(),
@@ -100,11 +100,11 @@ fn has_row(table: &str, words: &str) -> bool {
 /// Two sites, and a service at both.
 async fn shop() -> Scene {
     let scene = Scene::new(&[ZONE]).await;
-    let sh = "dns sites set sh --name Shanghai --line default --line CT:10 --ipv4 192.0.2.1";
+    let sh = "site set sh --name Shanghai --line default --line CT:10 --ipv4 192.0.2.1";
     scene.says(sh, "site sh is set").await;
-    let bj = "dns sites set bj --line CU --ipv4 192.0.2.2 --fallback 10";
+    let bj = "site set bj --line CU --ipv4 192.0.2.2 --fallback 10";
     scene.says(bj, "site bj is set").await;
-    let shop = "dns services set shop --zone example.com --record www --type A --ttl 600";
+    let shop = "dns service set shop --zone example.com --record www --type A --ttl 600";
     scene.says(shop, "service shop is set").await;
     scene.www("telecom", "192.0.2.1").await;
     scene.www("unicom", "192.0.2.2").await;
@@ -114,38 +114,39 @@ async fn shop() -> Scene {
 #[tokio::test]
 async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let scene = shop().await;
-    let listed = scene.shows("dns sites list", "bj unchecked CU 192.0.2.2").await;
-    assert!(has_row(&listed, "CODE NAME STATE"), "{listed}");
-    assert!(has_row(&listed, "sh Shanghai unchecked default, CT:10 192.0.2.1"), "{listed}");
-    let shown = scene.shows("dns services show shop", "CT ipv4 sh").await;
+    let listed = scene.shows("site list", "192.0.2.2 unchecked").await;
+    assert!(has_row(&listed, "SITE STATE LINES"), "{listed}");
+    assert!(has_row(&listed, "sh in service CT, default"), "{listed}");
+    let shown = scene.shows("dns service show shop", "CT ipv4 sh").await;
     let title = "shop: www.example.com A in example.com at ali, TTL 600s, follows all sites\n";
     assert!(shown.starts_with(title), "{shown}");
 
     // Fields that are not given keep their values.
-    scene.says("dns sites set sh --fallback none", "site sh is set").await;
-    scene.says("dns sites set sh --weight 3", "site sh is set").await;
-    let site = scene.portolan("dns sites show sh --json").await.json();
+    scene.says("site set sh --fallback none", "site sh is set").await;
+    scene.says("site set sh --weight 3", "site sh is set").await;
+    let site = scene.portolan("site show sh --json").await.json()["dns"].take();
     let kept = json!([site["fallback"], site["weight"], site["name"], site["lines"][1]]);
     let line = json!({"line": "CT", "priority": 10});
     assert_eq!(kept, json!([Value::Null, 3, "Shanghai", line]));
 
-    let applied = scene.portolan("dns apply example.com --wait").await.done();
+    let applied = scene.portolan("dns sync example.com --wait").await.done();
     assert!(applied.ends_with("done\n"), "{applied}");
-    let plan = scene.portolan("dns plan").await.done();
+    let plan = scene.portolan("dns preview").await.done();
     assert_eq!(plan, "example.com at ali: nothing to change\n");
     let status = scene.shows("status", "Zones: 1 in-sync").await;
     assert!(status.starts_with("Nothing is in trouble."), "{status}");
     assert!(has_row(&status, "Sites: 2 unchecked"), "{status}");
 
-    scene.says("dns drain sh", "site sh is drained").await;
-    scene.shows("dns services show shop", "CT ipv4 bj").await;
+    scene.says("site drain sh", "site sh is drained").await;
+    scene.shows("dns service show shop", "CT ipv4 bj").await;
     scene.www("telecom", "192.0.2.2").await;
-    let listed = scene.portolan("dns services list").await.done();
+    let listed = scene.portolan("dns service list").await.done();
     assert!(has_row(&listed, "shop www.example.com A 600 all sites ali CT bj,"), "{listed}");
-    let events = scene.portolan("dns events").await.done();
-    assert!(events.contains(" site ") && events.contains(" line "), "{events}");
+    for kind in ["site", "line"] {
+        scene.shows(&format!("timeline --kind {kind}"), &format!("Z {kind} ")).await;
+    }
     let history = eventually("the history tells of the change", async || {
-        let history = scene.portolan("dns history example.com").await.done();
+        let history = scene.portolan("dns zone history example.com --sent").await.done();
         match history.contains("update") {
             true => Ok(history),
             false => Err(history),
@@ -157,16 +158,16 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     assert_eq!(status["ok"], true, "a state that an operator set is no trouble: {status}");
 
     let resumed = "site sh is resumed: its health decides again";
-    scene.says("dns sites resume sh", resumed).await;
+    scene.says("site resume sh", resumed).await;
     scene.www("telecom", "192.0.2.1").await;
     scene
         .says(
-            "dns services delete shop",
+            "dns service delete shop",
             "service shop is deleted; its records go with it, including those that it adopted",
         )
         .await;
-    scene.says("dns sites delete bj", "site bj is deleted").await;
-    assert_eq!(scene.portolan("dns sites show bj").await.code, Some(3));
+    scene.says("site delete bj", "site bj is deleted").await;
+    assert_eq!(scene.portolan("site show bj").await.code, Some(3));
 }
 
 #[tokio::test]
@@ -175,7 +176,7 @@ async fn status_tells_at_a_glance_and_by_its_exit_code_that_a_site_is_down() {
     let nobody = Port::reserve();
     let check =
         json!({"type": "tcp", "port": nobody.number(), "down_after": 1, "interval_ms": 200});
-    let check = format!("dns sites set sh --check {check} --check-address 127.0.0.1");
+    let check = format!("site set sh --check {check} --check-address 127.0.0.1");
     scene.says(&check, "site sh is set").await;
     let status = eventually("the status tells of the site", async || {
         let status = scene.portolan("status").await;
@@ -191,7 +192,7 @@ async fn status_tells_at_a_glance_and_by_its_exit_code_that_a_site_is_down() {
     assert!(status.stderr.starts_with("portolan: "), "{}", status.stderr);
     scene.www("telecom", "192.0.2.2").await;
 
-    scene.says("dns sites force sh up", "site sh is forced up").await;
+    scene.says("site force sh up", "site sh is forced up").await;
     scene.www("telecom", "192.0.2.1").await;
     let status = scene.shows("status", "sh forced").await;
     assert!(has_row(&status, "MEMBER ADDRESS ROLE HEARD STATE"), "{status}");
@@ -205,11 +206,11 @@ async fn records_are_shown_and_replaced_and_a_plan_says_what_that_would_do() {
         with_input(command(&scene.group, line), &body.to_string()).await
     };
     let mail = json!([{"name": "mail", "type": "A", "ttl": 600, "values": ["192.0.2.7"]}]);
-    let line = "dns records example.com --file -";
+    let line = "dns zone set example.com --file -";
     assert_eq!(set(line, mail).await.done(), "1 record set desired in example.com\n");
-    let shown = scene.portolan("dns records example.com").await.done();
+    let shown = scene.portolan("dns record list example.com").await.done();
     assert!(has_row(&shown, "mail.example.com A default 600 192.0.2.7"), "{shown}");
-    scene.shows("dns zones", "example.com ali in-sync 1").await;
+    scene.shows("dns zone list", "example.com ali in-sync 1").await;
 
     let empty = set(line, json!([])).await.failed(1);
     assert!(empty.contains("allow_empty"), "{empty}");
@@ -220,11 +221,11 @@ async fn records_are_shown_and_replaced_and_a_plan_says_what_that_would_do() {
     scene.ali.insert(portolan_tests::AliRecord::new("www", "A", "192.0.2.99"));
     let www = json!([{"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.1"]}]);
     set(line, www).await.done();
-    let plan = scene.shows("dns plan example.com", "! www.example.com A refused").await;
+    let plan = scene.shows("dns preview example.com", "! www.example.com A refused").await;
     assert!(!plan.contains('\u{1b}'), "colours are for terminals: {plan}");
-    let json = scene.portolan("dns plan example.com --json").await.json();
+    let json = scene.portolan("dns preview example.com --json").await.json();
     assert_eq!(json["zones"][0]["refused"].as_array().map(Vec::len), Some(1));
-    let waited = scene.portolan("dns apply --wait").await;
+    let waited = scene.portolan("dns sync --wait").await;
     assert_eq!(waited.code, Some(1), "{}", waited.stdout);
     assert!(waited.stderr.contains("1 record set refused"), "{}", waited.stderr);
 }
@@ -232,31 +233,33 @@ async fn records_are_shown_and_replaced_and_a_plan_says_what_that_would_do() {
 #[tokio::test]
 async fn accounts_show_no_secret_and_grants_are_added() {
     let scene = Scene::new(&[ZONE]).await;
-    let shown = scene.portolan("dns providers show ali").await.done();
-    let listed = scene.portolan("dns providers list --json").await.done();
+    let shown = scene.portolan("dns provider show ali").await.done();
+    let listed = scene.portolan("dns provider list --json").await.done();
     for text in [&shown, &listed] {
         assert!(!text.contains(SECRET) && !text.contains(KEY_ID), "{text}");
     }
-    let granted = scene.portolan("dns providers grant ali dns.example:8443").await;
+    let granted = scene.portolan("dns provider grant ali dns.example:8443").await;
     let sentence = format!("provider ali may reach {}, dns.example:8443\n", scene.ali.url());
     assert_eq!(granted.done(), sentence);
-    let set = "dns providers set ali --zone example.com --setting endpoint=http://nowhere.example";
+    let set = "dns provider set ali --zone example.com --setting endpoint=http://nowhere.example";
     scene.says(set, "provider ali is set").await;
-    let listed = scene.portolan("dns providers list").await.done();
+    let listed = scene.portolan("dns provider list").await.done();
     assert!(listed.contains("access-key-id, access-key-secret"), "{listed}");
     assert!(listed.contains("dns.example:8443"), "{listed}");
     let deleted = "provider ali is deleted";
-    scene.says("dns providers delete ali", deleted).await;
+    scene.says("dns provider delete ali", deleted).await;
 }
 
 #[tokio::test]
 async fn events_are_followed() {
     let scene = Scene::new(&[ZONE]).await;
-    let mut child =
-        command(&scene.group, "dns events --follow").stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = command(&scene.group, "timeline --kind site --follow")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    scene.says("dns sites set sh --ipv4 192.0.2.1", "site sh is set").await;
-    scene.says("dns drain sh", "site sh is drained").await;
+    scene.says("site set sh --ipv4 192.0.2.1", "site sh is set").await;
+    scene.says("site drain sh", "site sh is drained").await;
     let seen = timeout(PATIENCE, async {
         loop {
             let line = lines.next_line().await.unwrap().expect("it ended");
@@ -275,17 +278,17 @@ async fn every_failure_of_steering_is_a_sentence_and_has_its_exit_code() {
     let nobody = Port::reserve();
     let nobody = format!("status --server 127.0.0.1:{}", nobody.number());
     for (line, code, part) in [
-        ("dns sites show nowhere", 3, "nowhere"),
-        ("dns sites drain nowhere", 3, "nowhere"),
-        ("dns services show nothing", 3, "nothing"),
-        ("dns sites set sh", 2, "--line"),
-        ("dns sites set sh --file /nowhere", 2, "/nowhere"),
-        ("dns sites set sh --weight 0", 1, "`weight` is 0"),
-        ("dns services set shop --zone other.example --record www", 3, "other.example"),
-        ("dns services set shop --zone example.com --record www --sites nowhere", 1, "nowhere"),
-        ("dns providers set ali --credential-file access-key-id=/nowhere", 2, "/nowhere"),
+        ("site show nowhere", 3, "nowhere"),
+        ("site drain nowhere", 3, "nowhere"),
+        ("dns service show nothing", 3, "nothing"),
+        ("site set sh", 2, "--line"),
+        ("site set sh --file /nowhere", 2, "/nowhere"),
+        ("site set sh --weight 0", 1, "`weight` is 0"),
+        ("dns service set shop --zone other.example --record www", 3, "other.example"),
+        ("dns service set shop --zone example.com --record www --sites nowhere", 1, "nowhere"),
+        ("dns provider set ali --credential-file access-key-id=/nowhere", 2, "/nowhere"),
         (
-            "dns providers set ali --credential-env access-key-id=NO_SUCH_VARIABLE",
+            "dns provider set ali --credential-env access-key-id=NO_SUCH_VARIABLE",
             2,
             "NO_SUCH_VARIABLE",
         ),
@@ -296,14 +299,14 @@ async fn every_failure_of_steering_is_a_sentence_and_has_its_exit_code() {
     }
     for line in [
         "dns",
-        "dns sites set a.b --weight 1",
-        "dns sites set sh --line CT --file -",
-        "dns sites set sh --check-tcp 1 --no-check",
-        "dns sites set sh --ipv4 ::1",
-        "dns sites force sh sideways",
-        "dns services set shop --follow c",
-        "dns services set shop --spread --file -",
-        "dns plan a..b",
+        "site set a.b --weight 1",
+        "site set sh --line CT --file -",
+        "site set sh --check-tcp 1 --no-check",
+        "site set sh --ipv4 ::1",
+        "site force sh sideways",
+        "dns service set shop --follow c",
+        "dns service set shop --spread --file -",
+        "dns preview a..b",
     ] {
         let ran = scene.portolan(line).await;
         assert_eq!(ran.code, Some(2), "{line}: {}{}", ran.stdout, ran.stderr);

@@ -68,7 +68,7 @@ async fn a_deployment_is_shown_taken_over_and_not_taken_over_twice() {
     for (line, begin) in shown.lines().zip(begins) {
         assert!(line.starts_with(begin), "{line:?} does not begin with {begin:?}");
     }
-    let sites = scene.portolan("dns sites list --json").await.json();
+    let sites = scene.portolan("site list --json").await.json();
     assert_eq!(sites, json!({"sites": []}));
 
     let nothing = told(&format!("{import} --zone elsewhere.example --dry-run")).await;
@@ -76,20 +76,20 @@ async fn a_deployment_is_shown_taken_over_and_not_taken_over_twice() {
 
     let taken = told(&import).await;
     assert!(taken.ends_with("5 resources created or changed\n"), "{taken}");
-    let sh = scene.portolan("dns sites show sh --json").await.json();
+    let sh = scene.portolan("site show sh --json").await.json()["dns"].take();
     assert_eq!(sh["addresses"], json!({"ipv4": ["8.8.4.4"]}));
     assert_eq!(sh["lines"][1]["line"], "CT");
-    let service = scene.portolan("dns services show 测试2 --json").await.json();
+    let service = scene.portolan("dns service show 测试2 --json").await.json();
     let found = json!([service["domain"], service["types"], service["adopt"], service["provider"]]);
     assert_eq!(found, json!(["test2.luckykeeper.site", ["A"], false, "ali"]));
 
     // What an operator changed since stays changed.
-    scene.portolan("dns sites set sh --line default --line CT:10").await.done();
-    scene.portolan("dns services set 测试2 --ttl 900").await.done();
+    scene.portolan("site set sh --line default --line CT:10").await.done();
+    scene.portolan("dns service set 测试2 --ttl 900").await.done();
     let again = told(&import).await;
     assert_eq!(again.matches(": stays as it is\n").count(), 5, "{again}");
     assert!(again.ends_with("0 resources created or changed\n"), "{again}");
-    let service = scene.portolan("dns services show 测试2 --json").await.json();
+    let service = scene.portolan("dns service show 测试2 --json").await.json();
     assert_eq!(service["ttl"], 900);
 }
 
@@ -133,12 +133,12 @@ async fn an_import_keeps_served_records_until_sites_have_addresses_and_it_is_con
     let import = format!("dns import --from {} --secret-file {}", cocoa.url(), secret.display());
     let taken = scene.portolan(&import).await.done();
     assert!(taken.contains("the site bj has no address yet"), "{taken}");
-    let address = "dns sites set sh --ipv4 192.0.2.1";
+    let address = "site set sh --ipv4 192.0.2.1";
     scene.portolan(address).await.done();
 
     // Nothing changes before an operator allows it, and the plan shows what would be replaced.
     let plan = eventually("the plan refuses to take over", async || {
-        let plan = scene.portolan("dns plan").await;
+        let plan = scene.portolan("dns preview").await;
         match plan.stdout.contains("198.51.100.1") && plan.stdout.contains("adopt") {
             true => Ok(plan.stdout),
             false => Err(plan.stdout + &plan.stderr),
@@ -159,7 +159,7 @@ async fn an_import_keeps_served_records_until_sites_have_addresses_and_it_is_con
         }
     })
     .await;
-    let address = "dns sites set bj --ipv4 192.0.2.2";
+    let address = "site set bj --ipv4 192.0.2.2";
     scene.portolan(address).await.done();
     eventually("and bj has its own", async || {
         let now = www(&scene);

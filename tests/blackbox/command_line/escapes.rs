@@ -28,14 +28,7 @@ async fn escape_codes_in_names_are_shown_and_not_obeyed() {
         let reply = client.send_json(method, &format!("/api/v1/{path}"), &body).await;
         assert!(reply.status < 300, "{path}: {}", reply.complaint());
     }
-    for line in [
-        "dns sites list",
-        "dns sites show sh",
-        "role list",
-        "role show odd",
-        "token list",
-        "kv list",
-    ] {
+    for line in ["site show sh", "role list", "role show odd", "token list", "kv list"] {
         for line in [line.to_owned(), format!("{line} --json")] {
             let printed = ran(&mut command(&group, &line)).await.done();
             assert_inert(&line, &printed);
@@ -44,8 +37,8 @@ async fn escape_codes_in_names_are_shown_and_not_obeyed() {
             assert!(!printed.lines().any(is_forged), "{line}: {printed}");
         }
     }
-    let site = ran(&mut command(&group, "dns sites show sh --json")).await;
-    assert_eq!(site.json()["name"], CODES);
+    let site = ran(&mut command(&group, "site show sh --json")).await;
+    assert_eq!(site.json()["dns"]["name"], CODES);
 
     // An error that quotes its input.
     let failed = ran(command(&group, "kv import").arg(CODES)).await;

@@ -11,10 +11,10 @@ use crate::stage::RealStage;
 async fn with_json_every_error_is_json() {
     let group = alone().await;
     for (line, code, exit_code) in [
-        ("--json dns site show nowhere", "not_found", 3),
+        ("--json site show nowhere", "not_found", 3),
         ("token --json show nobody", "not_found", 3),
-        ("dns site --json shwo", "usage", 2),
-        ("dns site show --json", "usage", 2),
+        ("site --json shwo", "usage", 2),
+        ("site show --json", "usage", 2),
         ("--json dns", "usage", 2),
         ("--json --server ftp://a status", "usage", 2),
         ("--json --context nowhere status", "usage", 2),

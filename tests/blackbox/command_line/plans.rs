@@ -18,7 +18,7 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
     let stage = RealStage::kvrocks(2, 1).await;
     let moved = stage.portolan("migrate ns/c 0-4095 --to 1 --wait").await;
     moved.done();
-    let listed = stage.portolan("migrate list ns/c").await.done();
+    let listed = stage.portolan("migration list ns/c").await.done();
     assert_eq!(listed.matches("0-4095").count(), 1, "{listed}");
     assert!(listed.contains(" 4096/4096"), "{listed}");
 
@@ -28,7 +28,7 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
     assert!(shown.contains("even-slots"), "{shown}");
     let (_, hint) = shown.split_once("portolan slot-plan run ns/c ").unwrap();
     let id = hint.trim();
-    let show = format!("plan show ns/c {id}");
+    let show = format!("slot-plan show ns/c {id}");
     let plan = stage.portolan(&format!("{show} --json")).await.json()["plan"].clone();
     let moves = plan["moves"].as_array().unwrap();
     assert_eq!(moves.len(), 1, "{plan}");
@@ -40,7 +40,7 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
     let shown = stage.portolan(&show).await.done();
     assert_eq!(row(&shown, range)[1..3], ["1", "0"], "{shown}");
 
-    let apply = format!("plan apply ns/c {id}");
+    let apply = format!("slot-plan run ns/c {id}");
     let applied = stage.portolan(&format!("{apply} --wait")).await;
     assert!(applied.stderr.contains(": done"), "{}", applied.stderr);
     let applied = applied.done();
@@ -51,16 +51,16 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
         "{applied}"
     );
     stage.portolan(&apply).await.failed(4);
-    stage.portolan("plan show ns/c 99").await.failed(3);
+    stage.portolan("slot-plan show ns/c 99").await.failed(3);
     eventually("the plan is done", async || {
-        let listed = stage.portolan("plan list ns/c").await.done();
+        let listed = stage.portolan("slot-plan list ns/c").await.done();
         match row(&listed, id).contains(&"done") {
             true => Ok(()),
             false => Err(listed),
         }
     })
     .await;
-    let explained = stage.portolan(&format!("plan explain ns/c {id}")).await;
+    let explained = stage.portolan(&format!("slot-plan explain ns/c {id}")).await;
     let explained = explained.done();
     assert!(explained.contains("from shard 1 to shard 0"), "{explained}");
     assert!(explained.contains("made by migration"), "{explained}");

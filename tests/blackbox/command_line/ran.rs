@@ -80,9 +80,9 @@ impl RealStage {
         ran(&mut self.command(line)).await
     }
 
-    /// `migrate cancel`, `pause` or `resume`.
+    /// `migration cancel`, `pause` or `resume`.
     pub(crate) async fn change(&self, action: &str, migration: &str) -> Ran {
-        let line = format!("migrate {action} ns/c {migration}");
+        let line = format!("migration {action} ns/c {migration}");
         self.portolan(&line).await
     }
 }

@@ -26,7 +26,7 @@ async fn zone_files_are_read_in_any_encoding_or_refused_with_the_cause() {
     let (scene, home) = (Scene::new().await, TempDir::new().unwrap());
     let import = async |bytes: &[u8]| {
         let file = save(&home, "saved.zone", bytes);
-        scene.records(&format!("import {file} --zone {ZONE}")).await
+        scene.zone(&format!("import {ZONE} {file}")).await
     };
     for (name, bytes) in [
         ("wide", &utf16("; 商店\nwide 60 A 192.0.2.7\n")[..]),
@@ -80,7 +80,7 @@ async fn configuration_secrets_certificates_and_json_come_from_windows() {
         ("PORTOLAN_TOKEN_FILE", &token),
     ];
     let site = save(&home, "site.json", utf16(site));
-    ran(&format!("dns sites set bj --file {site}"), &server).await.done();
+    ran(&format!("site set bj --file {site}"), &server).await.done();
     let keys = save(&home, "keys", utf16("{\"key\":\"a\",\"value\":\"上海\"}\n\n"));
     ran(&format!("kv import {keys}"), &server).await.done();
     assert_eq!(client.read("a").await.unwrap(), "上海");

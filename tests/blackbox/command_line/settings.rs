@@ -29,7 +29,7 @@ async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
             assert!(has_row(table, row), "no {row:?} in\n{table}");
         }
     };
-    let settings = stage.portolan("cluster settings ns/c").await.done();
+    let settings = stage.portolan("cluster show ns/c --settings").await.done();
     let rows = ["SETTING EFFECTIVE", "failover_after 3", "excluded_slots none"];
     shows(&settings, &rows);
 
@@ -48,7 +48,7 @@ async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
     let set = "cluster set ns/c --default failover_after --max-fill-percent 80 \
                --exclude-slots none --json";
     let answer = stage.portolan(set).await.json();
-    let settings = stage.portolan("cluster settings ns/c --json").await.json();
+    let settings = stage.portolan("cluster show ns/c --settings --json").await.json();
     assert_eq!(answer["effective"], settings["effective"]);
     let own = &settings["settings"];
     let expected = json!([null, false, 0, 80, []]);
@@ -86,29 +86,27 @@ async fn automatic_balancing_is_switched_on_and_off() {
     const OFF: &str = "cluster ns/c does not balance itself\n";
     needs_kvrocks!();
     let stage = RealStage::kvrocks(2, 1).await;
-    let automatic = async |rest: &str| {
-        let line = format!("cluster automatic ns/c {rest}");
-        stage.portolan(&line).await
-    };
-    assert_eq!(automatic("").await.done(), OFF);
-    let on = "on --policy even-slots --setting threshold_percent=5 --interval-s 60 --hours 22-6 \
+    let automatic =
+        async |rest: &str| stage.portolan(&format!("cluster balancing {rest} ns/c")).await;
+    assert_eq!(automatic("show").await.done(), OFF);
+    let on = "set --policy even-slots --setting threshold_percent=5 --interval-s 60 --hours 22-6 \
               --max-moves 2";
     let told = automatic(on).await.done();
     assert!(told.starts_with("cluster ns/c balances itself\n"), "{told}");
     assert_eq!(automatic("show").await.done(), told);
-    let shown = automatic("--json").await.json()["automatic"].clone();
+    let shown = automatic("show --json").await.json()["automatic"].clone();
     assert_eq!(shown["settings"], json!({"threshold_percent": 5}));
     assert_eq!(shown["hours"], json!({"from": 22, "to": 6}));
     assert_eq!([&shown["interval_s"], &shown["max_moves"]], [60, 2]);
 
-    let complaint = automatic("on --policy nobody").await.failed(1);
+    let complaint = automatic("set --policy nobody").await.failed(1);
     assert!(complaint.contains("migration policies"), "{complaint}");
-    let complaint = automatic("on --policy even-slots --hours 3-3").await;
+    let complaint = automatic("set --policy even-slots --hours 3-3").await;
     let complaint = complaint.failed(1);
     assert!(complaint.contains("hours"), "{complaint}");
-    assert_eq!(automatic("on").await.code, Some(2), "a policy is needed");
+    assert_eq!(automatic("set").await.code, Some(2), "a policy is needed");
 
-    assert_eq!(automatic("off").await.done(), OFF);
+    assert_eq!(automatic("delete").await.done(), OFF);
     assert_eq!(automatic("show").await.done(), OFF);
 }
 
@@ -122,7 +120,7 @@ async fn a_password_is_taken_over_when_no_node_refuses_it() {
     let created = with_input(stage.command(&create), PASSWORD).await;
     created.done();
 
-    let change = "cluster password ns/d";
+    let change = "cluster set-password ns/d";
     let complaint = stage.portolan(change).await.failed(2);
     assert!(complaint.contains("--password-file"), "{complaint}");
     let change = format!("{change} --password-stdin");
@@ -143,13 +141,17 @@ async fn events_are_followed_until_the_user_has_seen_enough() {
     assert!(shown.contains("STATUS"), "{shown}");
     assert_eq!(shown.matches(" up\n").count(), 2, "{shown}");
 
-    let mut child = stage.command("events ns/c --follow").stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = stage
+        .command("timeline --subject ns/c --follow --json")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     stage.nodes[1].kill();
     let seen = timeout(PATIENCE, async {
         loop {
             let line = lines.next_line().await.unwrap().expect("it ended");
-            if line.contains(" node-down ") {
+            if line.contains(r#""event":"node-down""#) {
                 break line;
             }
         }

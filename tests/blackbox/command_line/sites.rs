@@ -24,8 +24,8 @@ async fn a_plan_is_followed_past_a_dead_leader_and_each_suggested_command_works(
     let mut group = Cluster::start().await;
     group.all_ready().await;
     for line in [
-        "dns site set sh --line CT --ipv4 127.0.0.1",
-        "dns site set bj --line CU --ipv4 127.0.0.2",
+        "site set sh --line CT --ipv4 127.0.0.1",
+        "site set bj --line CU --ipv4 127.0.0.2",
         "site hook set warm --before traffic --on evacuate --url http://127.0.0.1:1/ --allow-private",
         "site hook set warm --approval Warm?",
     ] {
@@ -82,7 +82,7 @@ async fn a_plan_is_followed_past_a_dead_leader_and_each_suggested_command_works(
     }
     assert!(!audit.contains("s3cret"));
 
-    portolan(&group, "dns site set sh --other-member 1,2,3").await.done();
+    portolan(&group, "site set sh --other-member 1,2,3").await.done();
     let check = portolan(&group, "site check sh").await;
     assert_eq!(check.code, Some(1));
     assert!(check.stdout.contains("LOSES its quorum"), "{}", check.stdout);

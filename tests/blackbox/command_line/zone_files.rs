@@ -65,8 +65,8 @@ impl Scene {
         Self { group, home }
     }
 
-    pub(super) async fn records(&self, line: &str) -> Ran {
-        ran(&mut command(&self.group, &format!("dns records {line}"))).await
+    pub(super) async fn zone(&self, line: &str) -> Ran {
+        ran(&mut command(&self.group, &format!("dns zone {line}"))).await
     }
 
     pub(super) async fn answers(&self, name: &str, rtype: &str, expected: &[&str]) {
@@ -113,9 +113,9 @@ fn compiled(file: &str) -> Vec<String> {
 async fn a_zone_file_comes_in_is_served_and_goes_out_with_the_same_meaning() {
     let scene = Scene::new().await;
     let file = scene.file("in.zone", FILE);
-    let import = format!("import {file} --zone {ZONE}");
+    let import = format!("import {ZONE} {file}");
 
-    let shown = scene.records(&format!("{import} --dry-run")).await.done();
+    let shown = scene.zone(&format!("{import} --dry-run")).await.done();
     for words in [
         "+ www.example.test A: 0 192.0.2.80",
         "left out: line 3: SOA, which the zone's provider manages itself",
@@ -124,10 +124,10 @@ async fn a_zone_file_comes_in_is_served_and_goes_out_with_the_same_meaning() {
     ] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    let before = scene.records(&format!("{ZONE} --json")).await.json();
+    let before = scene.zone(&format!("export {ZONE} --json")).await.json();
     assert_eq!(before["records"], json!([]));
 
-    let taken = scene.records(&import).await.done();
+    let taken = scene.zone(&import).await.done();
     assert!(taken.contains("record sets changed"), "{taken}");
     let server = scene.group.members[0].dns_address();
     for (name, rtype, answer) in [
@@ -150,10 +150,10 @@ async fn a_zone_file_comes_in_is_served_and_goes_out_with_the_same_meaning() {
         .await;
     }
 
-    let exported = scene.records(&format!("export --zone {ZONE}")).await.done();
+    let exported = scene.zone(&format!("export {ZONE}")).await.done();
     let back = scene.file("out.zone", &exported);
     assert_eq!(compiled(&back), compiled(&file), "{exported}");
-    let again = scene.records(&format!("import {back} --zone {ZONE}")).await;
+    let again = scene.zone(&format!("import {ZONE} {back}")).await;
     let again = again.done();
     assert!(again.ends_with("nothing was changed\n"), "{again}");
     assert!(!again.contains("+ ") && !again.contains("~ "), "{again}");
@@ -164,18 +164,18 @@ async fn invalid_zone_file_lines_are_named_and_nothing_is_imported_without_skip(
     let scene = Scene::new().await;
     let text = "$TTL 60\ngood A 192.0.2.1\nbad A 192.0.2\nother.example. A 192.0.2.1\n";
     let file = scene.file("bad.zone", text);
-    let import = format!("import {file} --zone {ZONE}");
-    let refused = scene.records(&import).await;
+    let import = format!("import {ZONE} {file}");
+    let refused = scene.zone(&import).await;
     assert_eq!(refused.code, Some(1), "{}", refused.stderr);
     for words in ["line 3: `192.0.2` is not", "line 4: `other.example.` is not within"] {
         assert!(refused.stdout.contains(words), "{}", refused.stdout);
     }
     assert!(refused.stderr.contains("--skip"), "{}", refused.stderr);
-    let zone = scene.records(&format!("{ZONE} --json")).await.json();
+    let zone = scene.zone(&format!("export {ZONE} --json")).await.json();
     assert_eq!(zone["records"], json!([]));
 
-    scene.records(&format!("{import} --skip")).await.done();
-    let zone = scene.records(&format!("{ZONE} --json")).await.json();
+    scene.zone(&format!("{import} --skip")).await.done();
+    let zone = scene.zone(&format!("export {ZONE} --json")).await.json();
     assert_eq!(zone["records"][0]["name"], "good.example.test");
     assert_eq!(zone["records"].as_array().map(Vec::len), Some(1));
 }

@@ -138,7 +138,7 @@ async fn the_proxy_flag_and_vendor_edits_survive_switches_between_cname_and_addr
 
     account.vendor.edit(&account.vendor.records()[0].id, |it| it.comment = Some("store".into()));
     account.shows("comment=store").await;
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     account.has(&["192.0.2.2 true store team:web"]).await;
     let mut services = account.run("export --json").await.json()["services"].take();
     assert_eq!(services[WWW]["attributes"]["proxied"].take(), true, "{services}");

@@ -87,10 +87,10 @@ async fn a_cdn_takes_over_by_cname_and_at_the_apex_by_its_addresses() {
         let (said, code) = portolan(&cluster, line).await;
         assert_eq!(code, Some(0), "{said}");
     };
-    run("dns sites set sh --line CT --line default --ipv4 127.0.0.2").await;
-    run("dns sites set cdn --host edge.cdn.test --fallback 200").await;
+    run("site set sh --line CT --line default --ipv4 127.0.0.2").await;
+    run("site set cdn --host edge.cdn.test --fallback 200").await;
     says(&client, "/api/v1/status", "host.allow_private").await;
-    run("dns sites set cdn --host-allow-private true").await;
+    run("site set cdn --host-allow-private true").await;
     let check = json!({
         "type": "http", "port": web.number(), "interval_ms": 200, "up_after": 1, "stable_ms": 0,
     });
@@ -128,7 +128,7 @@ async fn a_cdn_takes_over_by_cname_and_at_the_apex_by_its_addresses() {
     says(&client, "/api/v1/status", "the name does not exist").await;
     gets(server, CT, WWW, "127.0.0.4").await;
 
-    run("dns sites set cdn --host other.cdn.test").await;
+    run("site set cdn --host other.cdn.test").await;
     gets(server, CT, WWW, "other.cdn.test.").await;
     web_server(ORIGIN, web.number(), "GET").await;
     gets(server, CT, WWW, ORIGIN).await;

@@ -134,7 +134,7 @@ async fn powerdns_without_lua_records_is_trouble_and_an_alarm_until_verification
     shop(&client, ZONE, "www").await;
     assert!(trouble(&client, "not-verified", &["verify.servers"]).await);
 
-    let line = format!("dns providers set own --verify-server {}", server.dns_address());
+    let line = format!("dns provider set own --verify-server {}", server.dns_address());
     assert_eq!(portolan(&cluster, &line).await.1, Some(0));
     let words = ["line CT get no address instead of 192.0.2.1", "enable-lua-records"];
     assert!(!trouble(&client, "wrong-answer", &words).await);
@@ -150,7 +150,7 @@ async fn powerdns_without_lua_records_is_trouble_and_an_alarm_until_verification
     assert!(shown.lines().any(|line| words(line) == row), "{shown}");
     assert_eq!(code, Some(1));
 
-    portolan(&cluster, "dns providers set own --verify false").await;
+    portolan(&cluster, "dns provider set own --verify false").await;
     no_trouble(&client).await;
 }
 
@@ -219,9 +219,9 @@ async fn a_rejected_change_is_trouble_with_the_providers_words() {
     shop(&client, ZONE, server.locked()).await;
     assert!(!trouble(&client, "change-failed", &[server.locked(), "refuses this one"]).await);
     trouble(&client, "wrong-answer", &["get no address", "portolan dns preview"]).await;
-    let (plan, _) = portolan(&cluster, "dns plan").await;
+    let (plan, _) = portolan(&cluster, "dns preview").await;
     assert!(plan.contains("refuses this one"), "{plan}");
-    let (said, code) = portolan(&cluster, "dns apply --wait").await;
+    let (said, code) = portolan(&cluster, "dns sync --wait").await;
     assert_eq!(code, Some(1), "{said}");
     assert!(said.lines().last().unwrap().contains("refuses this one"), "{said}");
 

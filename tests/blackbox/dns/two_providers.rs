@@ -49,10 +49,10 @@ async fn a_zone_outlives_one_of_its_providers_and_moves_to_the_other() {
     let client = cluster.client(0);
     let (embedded, pdns) = (cluster.members[0].dns_address(), server.dns_address());
     let done = async |line: &str| says(&cluster, line, 0, &[]).await;
-    done("dns providers set own --plugin local --zone example.com").await;
-    done("dns sites set sh --line default:0 --line CT --ipv4 192.0.2.1").await;
-    done("dns sites set bj --line default:1 --ipv4 192.0.2.2").await;
-    done("dns services set shop --zone example.com --record www").await;
+    done("dns provider set own --plugin local --zone example.com").await;
+    done("site set sh --line default:0 --line CT --ipv4 192.0.2.1").await;
+    done("site set bj --line default:1 --ipv4 192.0.2.2").await;
+    done("dns service set shop --zone example.com --record www").await;
     let mail = json!([{"name": "mail", "type": "A", "ttl": 60, "values": [SH]}]);
     want_accepted(&client, ZONE, mail).await;
     answers(embedded, WWW, &[SH]).await;
@@ -63,26 +63,26 @@ async fn a_zone_outlives_one_of_its_providers_and_moves_to_the_other() {
         "credentials": {"api-key": server.key()}, "verify": {"servers": [pdns]},
     });
     bind(&client, "pdns", &binding).await;
-    done("dns providers add-zone pdns example.com").await;
+    done("dns zone bind example.com pdns").await;
     answers(pdns, WWW, &[SH]).await;
     let both = ["example.com own in-sync", "example.com pdns in-sync"];
-    says(&cluster, "dns zones", 0, &both).await;
+    says(&cluster, "dns zone list", 0, &both).await;
     says(&cluster, "dns verify", 0, &["com own A", "com pdns A"]).await;
     let plan = ["at pdns: nothing to change, 1 warning", "has no lines"];
-    says(&cluster, "dns plan example.com", 0, &plan).await;
-    let twice = "dns providers set again --plugin local --zone example.com";
+    says(&cluster, "dns preview example.com", 0, &plan).await;
+    let twice = "dns provider set again --plugin local --zone example.com";
     let (said, _) = portolan(&cluster, twice).await;
     assert!(said.contains("the same embedded DNS server"), "{said}");
 
     server.kill9();
-    done("dns sites force sh down").await;
+    done("site force sh down").await;
     answers(embedded, WWW, &[BJ]).await;
     let status = status_says(&client, ZONE, &["at pdns: "]).await;
     assert_eq!(status["state"], "failing", "{status}");
-    done("dns apply example.com --provider own --wait").await;
+    done("dns sync example.com --provider own --wait").await;
     let troubles = client.get("/api/v1/status").await.json()["troubles"].to_string();
     assert!(troubles.contains("example.com at pdns"), "{troubles}");
-    let leave = "dns providers remove-zone own example.com";
+    let leave = "dns zone unbind example.com own";
     let (said, _) = portolan(&cluster, leave).await;
     assert!(said.contains("pdns is not in sync"), "{said}");
     for (page, words) in [
@@ -96,11 +96,12 @@ async fn a_zone_outlives_one_of_its_providers_and_moves_to_the_other() {
 
     server.start_again().await;
     answers(pdns, WWW, &[BJ]).await;
-    let at_pdns = says(&cluster, "dns history --provider pdns", 0, &["pdns update"]).await;
+    let at_pdns =
+        says(&cluster, "dns zone history --sent --provider pdns", 0, &["pdns update"]).await;
     assert!(!at_pdns.contains("own update"), "{at_pdns}");
 
     done(leave).await;
-    done("dns sites resume sh").await;
+    done("site resume sh").await;
     let other = json!([{"name": "ftp", "type": "A", "ttl": 60, "values": [BJ]}]);
     want_accepted(&client, ZONE, other).await;
     answers(pdns, WWW, &[SH]).await;
@@ -109,6 +110,6 @@ async fn a_zone_outlives_one_of_its_providers_and_moves_to_the_other() {
     assert_eq!(dig(embedded, WWW, "A"), [BJ]);
     let left = client.get("/api/v1/dns/plan?provider=own").await;
     assert_eq!(left.status, 404, "{}", left.body);
-    done("dns zones remove example.com").await;
+    done("dns zone delete example.com").await;
     answers(embedded, WWW, &[]).await;
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 async fn a_webhook_that_is_copied_to_a_new_name_needs_its_real_url() {
     let cluster = Cluster::start_with(Setup { members: Some(1), ..Setup::default() }).await;
     let (client, port) = (cluster.client(0), Port::reserve());
-    let (ops, copy) = ("/api/v1/webhooks/ops", "/api/v1/dns/webhooks/copy");
+    let (ops, copy) = ("/api/v1/webhooks/ops", "/api/v1/webhooks/copy");
     let url = format!("http://{}/hook?token=t0ken", port.address());
     let webhook = json!({"url": url, "allow_private": true});
     assert_eq!(client.put(ops, &webhook).await.status, 200);

@@ -60,13 +60,13 @@ async fn story() {
     let (client, server) = (member.client(), member.address());
     let portolan = async |line: &str| ran(line, &[("PORTOLAN_SERVER", &server)]).await;
     bind(&client, "here", &json!({"plugin": "local", "zones": ["example.com"]})).await;
-    portolan("dns sites set home --line default --ipv4 push --ipv6 push").await.done();
-    portolan("dns sites set other --fallback none --ipv4 push").await.done();
+    portolan("site set home --line default --ipv4 push --ipv6 push").await.done();
+    portolan("site set other --fallback none --ipv4 push").await.done();
     let service = json!({"zone": "example.com", "record": "www", "types": ["A"], "target": {"sites": ["home"]}});
     put(&client, "services/www", service).await;
-    let mistyped = portolan("token new router --role site:hmoe").await.stderr;
+    let mistyped = portolan("token create router --role site:hmoe").await.stderr;
     assert!(mistyped.contains("no site has the code hmoe"), "{mistyped}");
-    let token = portolan("token new router --role site:home").await.done();
+    let token = portolan("token create router --role site:home").await.done();
     let token = token.trim();
 
     // Nothing checks the site, so these addresses are never dialled.
@@ -128,6 +128,6 @@ async fn story() {
             assert_eq!(reply.unwrap().status, 403, "{} {path}", route.method);
         }
     }
-    portolan("token revoke router").await.done();
+    portolan("token delete router").await.done();
     assert_eq!(push(&member, token, "hostname=home.x").await.body, "badauth");
 }

@@ -29,7 +29,7 @@ async fn if_match_takes_a_star_and_lists_for_every_document() {
         ("dns/sites/sh", "{}", 404),
         ("dns/providers/other", r#"{"plugin": "local"}"#, 404),
         ("dns/services/www", r#"{"zone": "example.test", "record": "www"}"#, 404),
-        ("dns/webhooks/ops", hook.as_str(), 404),
+        ("webhooks/ops", hook.as_str(), 404),
     ];
     for (path, body, deleted_again) in documents {
         let path = format!("/api/v1/{path}");

@@ -277,14 +277,14 @@ async fn nodes_and_records_belong_to_the_site_whose_address_they_have() {
         servers,
     ];
     sites.put(&format!("dns/zones/{ZONE}/records"), &json!({"records": records})).await;
-    portolan(group, "dns site set east --own-name *.east.shop.test").await;
+    portolan(group, "site set east --own-name *.east.shop.test").await;
     let forecast = sites.get("sites/east/check").await;
     assert_eq!(
         Vec::from_iter(items(&forecast["risks"]).map(|it| &it["subject"])),
         ["mail.shop.test"]
     );
     is_refused(&sites, "mail.shop.test").await;
-    portolan(group, "dns site set east --own-name *.east.shop.test,mail.shop.test").await;
+    portolan(group, "site set east --own-name *.east.shop.test,mail.shop.test").await;
     sites.plan_is(evacuate(&sites, false).await, "done").await;
     assert_eq!(nodes[2].follows().await, None);
 }
@@ -319,7 +319,7 @@ async fn a_recovery_beyond_the_objectives_is_a_risk() {
 #[tokio::test]
 async fn a_spare_without_a_check_is_unproven_and_is_tried_before_it_gets_lines() {
     let (mut sites, _) = on_loopback(1).await;
-    portolan(&sites.portolan.group, "dns site set west --no-check").await;
+    portolan(&sites.portolan.group, "site set west --no-check").await;
     says(&has(&sites, "spare", "unproven").await, "nothing checks");
     sites.kill_web_server(West);
     has(&sites, "spare", "failed").await;
@@ -399,7 +399,7 @@ async fn a_report_names_the_failover_and_the_stall_that_no_leader_has_timed() {
 #[tokio::test]
 async fn the_last_step_tries_the_service_at_its_new_site() {
     let (mut sites, _) = on_loopback(1).await;
-    portolan(&sites.portolan.group, "dns site set west --no-check").await;
+    portolan(&sites.portolan.group, "site set west --no-check").await;
     sites
         .put("site-hooks/hold", &json!({"when": "before", "phase": "verify", "approval": "Go on?"}))
         .await;

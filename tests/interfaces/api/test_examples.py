@@ -83,8 +83,7 @@ def dns(api):
     api.all("read_events_of_sites get_status get_badge get_status_page update_cluster_info")
     assert api.send("get_cluster_info")["statusCode"] == 201, "the example push has no nodes"
     api.send("read_events_of_sites", query={"watch": "true"})
-    api.all("delete_webhook put_webhook_under_dns list_webhooks_under_dns get_webhook_under_dns test_webhook_under_dns")
-    api.all("delete_webhook_under_dns delete_service delete_site")
+    api.all("delete_webhook delete_service delete_site")
     api.all("put_desired_records list_zones_of_account list_existing_records list_proposals get_proposal")
     api.send("release_records", query={"dry_run": "true"})
     api.send("adopt_records", query={"dry_run": "true"}, body={})

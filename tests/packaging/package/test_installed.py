@@ -37,8 +37,8 @@ def start_and_write(machine):
     machine.call("GET", "/healthz")
     eventually("the daemon", lambda: machine.call("GET", "/readyz"))
     machine.call("POST", "/write", {"Put": {"key": "greeting", "value": "hello"}})
-    machine.shell("portolan dns providers set here --plugin local --zone hello.test")
-    machine.shell("echo 'www 60 A 192.0.2.1' | portolan dns records import - --zone hello.test")
+    machine.shell("portolan dns provider set here --plugin local --zone hello.test")
+    machine.shell("echo 'www 60 A 192.0.2.1' | portolan dns zone import hello.test -")
     eventually("the record", lambda: machine.dig(8453, "www.hello.test") == "192.0.2.1")
 
 
@@ -59,7 +59,7 @@ def run_a_plugin(machine):
     binding |= {"hosts": [url], "zones": ["other.test"]}
     # On a busy machine, the compiler takes longer than the first request waits.
     eventually("the binding", lambda: machine.call("PUT", "/api/v1/dns/providers/other", binding), seconds=300)
-    machine.shell("echo 'www 60 A 192.0.2.1' | portolan dns records import - --zone other.test")
+    machine.shell("echo 'www 60 A 192.0.2.1' | portolan dns zone import other.test -")
     answered = 'portolan_plugin_http_requests_total{outcome="ok",plugin="powerdns"}'
     eventually("its request", lambda: answered in machine.call("GET", "/metrics"))
 

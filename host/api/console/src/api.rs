@@ -52,15 +52,7 @@ impl Api {
 
     /// Fetches the visitor's name and role. Fails if the API does not accept the visitor's credentials.
     pub(crate) async fn identify(&self, visitor: &Visitor) -> Result<Value, Failure> {
-        let mut me = self.get(visitor, "/api/v1/access/me").await?.body;
-        // Merge `added_rules` into `rules`. The API lists access rules for newer scopes separately, so that older
-        // clients can still parse `rules`.
-        if let Some(Value::Array(added)) = me.get_mut("added_rules").map(Value::take)
-            && let Some(Value::Array(rules)) = me.get_mut("rules")
-        {
-            rules.extend(added);
-        }
-        Ok(me)
+        Ok(self.get(visitor, "/api/v1/access/me").await?.body)
     }
 }
 

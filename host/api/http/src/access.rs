@@ -27,7 +27,6 @@ pub(crate) async fn me(client: Client) -> Json<Me> {
         role: role.name,
         description: role.description,
         rules: role.rules,
-        added_rules: role.added_rules,
     })
 }
 

@@ -94,22 +94,21 @@ pub(crate) struct WriteRequest<'a> {
 
 /// The routes of a resource that takes patches: one for the list, and one for a document.
 pub(crate) fn routes<R: Patchable, G: Rights<R>>() -> [Route; 2] {
-    let [all, one] = routes_at::<R, G>(R::PATH, "");
+    let [all, one] = routes_without_patch::<R, G>();
     let one = one.patch(patch::<R, G>, &format!("Patch a {}", R::NOUN));
     [all, one.example(R::example_patch())]
 }
 
-/// The list and item routes of a resource at `path`, without `PATCH`. `suffix` is appended to their summaries, and so
-/// to their operation ids.
-pub(crate) fn routes_at<R: Managed, G: Rights<R>>(path: &str, suffix: &str) -> [Route; 2] {
-    let noun = R::NOUN;
+/// The list and item routes of a resource, without `PATCH`.
+pub(crate) fn routes_without_patch<R: Managed, G: Rights<R>>() -> [Route; 2] {
+    let (path, noun) = (R::PATH, R::NOUN);
     [
-        route(path, R::SCOPE).get(list::<R, G>, &format!("List {noun}s{suffix}")),
+        route(path, R::SCOPE).get(list::<R, G>, &format!("List {noun}s")),
         route(format!("{path}/{{{}}}", R::KEY), R::SCOPE)
-            .get(get::<R, G>, &format!("Get a {noun}{suffix}"))
-            .put(put::<R, G>, &format!("Put a {noun}{suffix}"))
+            .get(get::<R, G>, &format!("Get a {noun}"))
+            .put(put::<R, G>, &format!("Put a {noun}"))
             .example(R::example())
-            .delete(delete::<R, G>, &format!("Delete a {noun}{suffix}")),
+            .delete(delete::<R, G>, &format!("Delete a {noun}")),
     ]
     .map(|route| route.with_handler_deciding(G::HANDLER_DECIDES))
 }
@@ -119,7 +118,7 @@ pub(crate) struct Routes(pub(crate) Vec<Route>);
 
 impl Visitor for Routes {
     fn visit<R: Managed>(&mut self) {
-        self.0.extend(routes_at::<R, ByScope>(R::PATH, ""));
+        self.0.extend(routes_without_patch::<R, ByScope>());
     }
 }
 

@@ -105,14 +105,6 @@ impl Route {
         self
     }
 
-    /// Marks all methods of the route as deprecated in the OpenAPI document.
-    pub(crate) fn that_is_deprecated(mut self) -> Self {
-        for endpoint in &mut self.endpoints {
-            endpoint.descriptions.push(|it| it.deprecate());
-        }
-        self
-    }
-
     fn with_last(mut self, change: impl FnOnce(&mut Endpoint)) -> Self {
         self.endpoints.last_mut().map(change);
         self

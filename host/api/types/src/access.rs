@@ -24,10 +24,6 @@ pub struct Me {
     pub description: String,
     /// The rules of the client's role.
     pub rules: Vec<Rule>,
-    /// Further rules of a built-in role, in scopes added after release 0.1.0. They are listed apart because clients of
-    /// that release could not parse them in `rules`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub added_rules: Vec<Rule>,
 }
 
 /// All tokens.

@@ -19,9 +19,6 @@ use crate::resource::{Force, NoOptions, Resource as _, list, resource, segment, 
 /// The base path of the DNS steering routes.
 pub const ROOT: &str = "/api/v1/dns";
 
-/// The path of the events as a stream of server-sent events.
-pub const EVENT_STREAM: &str = "/api/v1/dns/events?watch=true";
-
 resource! {
     /// The accounts at DNS providers.
     ProviderResource: "provider" at "/api/v1/dns/providers" by "name",

@@ -143,11 +143,6 @@ pub struct Force {
     pub force: bool,
 }
 
-/// Reads the OpenAPI document, which says what the server's release can do.
-pub fn description() -> Call<Value> {
-    Call::new(Method::GET, "/openapi.json")
-}
-
 /// All characters but the unreserved ones of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
@@ -156,8 +151,7 @@ pub fn segment(name: &str) -> String {
     utf8_percent_encode(name, RESERVED).to_string()
 }
 
-/// Appends the fields of `options` to a path as its query. Fields that are `None` or false are omitted, so that an
-/// older server refuses only the requests that use a new option.
+/// Appends the fields of `options` to a path as its query. Fields that are `None` or false are omitted.
 pub(crate) fn with_query(path: &str, options: &impl Serialize) -> String {
     let options = json!(options);
     let fields = options.as_object().into_iter().flatten();

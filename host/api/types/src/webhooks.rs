@@ -6,10 +6,9 @@ pub use portolan_alerts::{WebhookSpec, WebhookView};
 use crate::Call;
 use crate::resource::{NoOptions, Resource as _, resource};
 
-// Clients use `/api/v1/dns/webhooks`, because servers of release 0.1.0 have no `/api/v1/webhooks`.
 resource! {
     /// The webhooks.
-    WebhookResource: "webhook" at "/api/v1/dns/webhooks" by "name",
+    WebhookResource: "webhook" at "/api/v1/webhooks" by "name",
     list: WebhookList as "Webhooks" { webhooks: [WebhookView] },
     put: WebhookSpec, NoOptions,
     delete: NoOptions,

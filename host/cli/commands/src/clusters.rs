@@ -1,10 +1,9 @@
-//! Sharded clusters: the commands from `portolan namespace` to `portolan event`.
+//! Sharded clusters: the commands from `portolan namespace` to `portolan slot-plan`.
 
 mod automatic;
 mod budget;
 mod cluster;
 mod create;
-mod events;
 mod failover;
 mod import;
 mod listing;
@@ -30,7 +29,6 @@ pub(crate) mod tests;
 pub(crate) mod words;
 
 pub(crate) use self::cluster::ClusterCommand;
-pub(crate) use self::events::{EventCommand, Events};
 pub(crate) use self::failover::Failover;
 pub use self::import::SENTINEL_PASSWORD_VARIABLE;
 pub(crate) use self::listing::all_clusters;

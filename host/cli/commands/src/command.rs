@@ -5,8 +5,8 @@ use clap::Subcommand;
 use crate::access::{Audit, RoleCommand, TokenCommand, Whoami};
 use crate::backup::Backup;
 use crate::clusters::{
-    ClusterCommand, EventCommand, Events, Failover, Migrate, MigrationCommand, NamespaceCommand,
-    NodeCommand, PlanCommand, Rebalance, ShardCommand,
+    ClusterCommand, Failover, Migrate, MigrationCommand, NamespaceCommand, NodeCommand,
+    PlanCommand, Rebalance, ShardCommand,
 };
 use crate::dns::DnsCommand;
 use crate::group::GroupCommand;
@@ -52,14 +52,8 @@ pub enum ClientCommand {
     /// Ask a policy which slots to move, and move them with --apply
     Rebalance(Rebalance),
     /// Show and run the plans with which policies move slots
-    #[command(subcommand, alias = "plan")]
+    #[command(subcommand)]
     SlotPlan(PlanCommand),
-    /// Show the events of clusters, which `portolan timeline` shows too
-    #[command(subcommand, hide = true)]
-    Event(EventCommand),
-    /// The same as `portolan event list`
-    #[command(hide = true)]
-    Events(Events),
     /// Manage DNS: names that fail over, services, providers, zones and records
     #[command(subcommand)]
     Dns(DnsCommand),
@@ -118,8 +112,6 @@ impl ClientCommand {
             Self::Failover(command) => run(connection, command),
             Self::Rebalance(command) => run(connection, command),
             Self::SlotPlan(command) => run(connection, command),
-            Self::Event(command) => run(connection, command),
-            Self::Events(command) => run(connection, command),
             Self::Dns(command) => run(connection, command),
             Self::Group(command) => run(connection, command),
             Self::Member(command) => run(connection, command),
@@ -173,10 +165,8 @@ pub enum PluginCommand {
     /// Go back to the previous version of a plugin
     Rollback(Rollback),
     /// Delete a plugin that nobody uses; files in plugin directories stay
-    #[command(alias = "remove")]
     Delete(Remove),
     /// Show what a plugin has logged and printed on all members, and why its calls were aborted
-    #[command(alias = "logs")]
     Log(Logs),
     /// Put a plugin into an OCI registry
     #[cfg(feature = "oci")]

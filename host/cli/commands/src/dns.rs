@@ -5,13 +5,11 @@ mod attributes;
 pub(crate) mod changes;
 mod check;
 mod dnssec;
-mod events;
 mod failover;
 mod health;
 mod history;
 mod import;
 mod lines;
-mod old;
 mod plan;
 pub(crate) mod plan_text;
 pub(crate) mod provider_access;
@@ -19,7 +17,6 @@ pub(crate) mod provider_changes;
 mod provider_test;
 mod providers;
 mod record;
-mod records;
 pub(crate) mod secrets;
 mod service_changes;
 mod service_choice;
@@ -38,15 +35,12 @@ use clap::Subcommand;
 use portolan_api_types::client::Client;
 
 use self::dnssec::DnssecCommand;
-use self::events::DnsEventCommand;
 use self::health::LineHealth;
 use self::import::Import;
 use self::lines::LineCommand;
-use self::old::OldCommand;
 use self::plan::Apply;
 use self::providers::ProviderCommand;
 use self::services::ServiceCommand;
-use self::sites::SiteCommand;
 use self::verify::Verify;
 use self::zone_filter::ZoneFilter;
 use self::zones::ZoneCommand;
@@ -58,14 +52,11 @@ use crate::{ClientError, Run, Session};
 pub enum DnsCommand {
     /// Make a name fail over between servers, with a health check, and show what the name servers answer
     Failover(Box<failover::Failover>),
-    /// See `portolan site`
-    #[command(subcommand, hide = true, alias = "sites")]
-    Site(SiteCommand),
     /// Show and manage services: names whose records follow sites or a database
-    #[command(subcommand, alias = "services")]
+    #[command(subcommand)]
     Service(ServiceCommand),
     /// Manage accounts at DNS providers, and the zones that they serve
-    #[command(subcommand, alias = "providers")]
+    #[command(subcommand)]
     Provider(ProviderCommand),
     /// Manage zones: their accounts, their files and their history
     #[command(subcommand)]
@@ -83,13 +74,11 @@ pub enum DnsCommand {
     #[command(subcommand)]
     Dnssec(DnssecCommand),
     /// Import the networks of lines, and look up the line of a client
-    #[command(subcommand, alias = "lines")]
+    #[command(subcommand)]
     Line(LineCommand),
     /// Show the pending changes of one zone or all zones; changes nothing
-    #[command(alias = "plan")]
     Preview(ZoneFilter),
     /// Send the pending changes of one zone or all zones now, without waiting for the next retry
-    #[command(alias = "apply")]
     Sync(Apply),
     /// Ask the name servers what clients get, and compare that with the desired records; the exit code is 1 if it differs
     Verify(Verify),
@@ -97,12 +86,6 @@ pub enum DnsCommand {
     Check(votes::Votes),
     /// Show which sites the clients of each ISP line reach. For the health of a name, see `dns service show`
     Health(LineHealth),
-    /// The same as `portolan dns zone history --sent`
-    #[command(hide = true)]
-    History(ZoneFilter),
-    /// Show the events of sites and lines, which `portolan timeline` shows too
-    #[command(subcommand, hide = true)]
-    Event(DnsEventCommand),
     /// Show this member's state of survivor mode (DNS failover without a quorum) for each zone; works with or without a
     /// quorum
     Survivor,
@@ -113,14 +96,11 @@ pub enum DnsCommand {
     /// Answer the DNS-01 challenges of ACME clients such as lego and certbot
     #[command(subcommand)]
     Acme(AcmeCommand),
-    #[command(flatten)]
-    Old(OldCommand),
 }
 
 impl Run for DnsCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match self {
-            Self::Site(command) => command.run(session).await,
             Self::Service(command) => command.run(session).await,
             Self::Provider(command) => command.run(session).await,
             Self::Zone(command) => command.run(session).await,
@@ -136,8 +116,6 @@ impl Run for DnsCommand {
             Self::Failover(failover) => failover.run(session).await,
             Self::Verify(verify) => verify.run(session).await,
             Self::Health(health) => health.run(session).await,
-            Self::History(zone) => history::show(session, &zone).await,
-            Self::Event(command) => command.run(session).await,
             Self::Survivor => survivor::show(session).await,
             Self::Import(import) => import.run(session).await,
             Self::ExternalDns(provider) => {
@@ -146,7 +124,6 @@ impl Run for DnsCommand {
             Self::Acme(command) => {
                 command.run(Client::clone(&session.api)).await.map_err(of_gateway)
             }
-            Self::Old(command) => command.run(session).await,
         }
     }
 }

@@ -1,16 +1,14 @@
-//! Prints the entries of an event log or of the audit log: first the stored ones and then, if requested, new ones as
+//! Prints the entries of the timeline or of the audit log: first the stored ones and then, if requested, new ones as
 //! they happen.
 
 use std::time::Duration;
 
 use portolan_api_types::client::{Reply, read};
-use portolan_consensus::JournalEvent;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use crate::sse::{Message, Messages};
-use crate::table::time;
+use crate::sse::Messages;
 use crate::terminal::{for_display, one_line};
 use crate::{ClientError, Session};
 
@@ -19,10 +17,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A connection without even a keep-alive for this long counts as lost.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// Something that happened to a cluster, a site or an ISP line. Its kind may be one that only a later release knows.
-pub(crate) type Event = JournalEvent<String>;
-
-/// An item of an event stream, such as a journal event or an audit entry.
+/// An item of an event stream, such as an entry of the timeline or of the audit log.
 pub(crate) trait StreamItem: DeserializeOwned {
     /// The item's id, from which the stream resumes after a reconnect.
     fn id(&self) -> String;
@@ -32,31 +27,6 @@ pub(crate) trait StreamItem: DeserializeOwned {
 
     /// The item as a line of text.
     fn line(&self) -> String;
-}
-
-impl StreamItem for Event {
-    fn id(&self) -> String {
-        self.number.to_string()
-    }
-
-    fn is_after(&self, last: &Self) -> bool {
-        self.number > last.number
-    }
-
-    /// Formats the event as `time kind text`.
-    fn line(&self) -> String {
-        format!("{} {:<17} {}", time(self.at_ms), self.kind, self.text)
-    }
-}
-
-/// Prints the events in `reply`. If `follow` is the API path of an event stream, then keeps printing the new events
-/// from that stream.
-pub(crate) async fn events<A>(
-    session: &Session,
-    reply: &Reply<A>,
-    follow: Option<&str>,
-) -> Result<(), ClientError> {
-    print::<Event, A>(session, reply, "events", follow).await
 }
 
 /// Prints the items in `field` of `reply`. If `follow` is the API path of an event stream, then keeps printing the new
@@ -84,7 +54,7 @@ pub(crate) async fn print<T: StreamItem, A>(
 }
 
 /// Formats each item on a line of its own.
-pub(crate) fn lines<T: StreamItem>(items: &[T]) -> String {
+fn lines<T: StreamItem>(items: &[T]) -> String {
     items.iter().map(T::line).collect::<Vec<_>>().join("\n")
 }
 
@@ -129,7 +99,7 @@ impl<T: StreamItem> Follower<'_, T> {
                 break;
             };
             for message in messages.feed(&piece) {
-                self.print(event(&message)?)?;
+                self.print(read_event(&message.data)?)?;
             }
         }
         Ok(())
@@ -149,38 +119,7 @@ impl<T: StreamItem> Follower<'_, T> {
     }
 }
 
-/// Parses the event in a server-sent message. The message's id and type fill in `number` and `kind` if the event lacks
-/// them.
-fn event(message: &Message) -> Result<Value, ClientError> {
-    let mut event: Value = serde_json::from_str(&message.data).map_err(|error| {
-        ClientError::Failed(format!("the event {:?} is not JSON: {error}", message.data))
-    })?;
-    if let Some(object) = event.as_object_mut() {
-        if let Some(number) = message.id.as_ref().and_then(|id| id.parse::<u64>().ok()) {
-            object.entry("number").or_insert_with(|| number.into());
-        }
-        let kind = &message.event;
-        object.entry("kind").or_insert_with(|| kind.clone().into());
-    }
-    Ok(event)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn an_sse_message_is_parsed_and_printed_as_one_line() {
-        let message = Message {
-            id: Some("3".into()),
-            event: "node-up".into(),
-            data: r#"{"at_ms": 1795292134123, "text": "it is back"}"#.into(),
-        };
-        let event = event(&message).unwrap();
-        assert_eq!(event["number"], json!(3));
-        let seen: Event = serde_json::from_value(event).unwrap();
-        assert_eq!(seen.line(), "2026-11-21T20:15:34.123Z node-up           it is back");
-    }
+fn read_event(data: &str) -> Result<Value, ClientError> {
+    serde_json::from_str(data)
+        .map_err(|error| ClientError::Failed(format!("the event {data:?} is not JSON: {error}")))
 }

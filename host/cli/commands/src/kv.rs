@@ -27,7 +27,7 @@ use crate::{ClientError, Run, Session, input};
 #[derive(Debug, Subcommand)]
 pub enum KvCommand {
     /// Print a key's value; with --json also its revision
-    #[command(alias = "get")]
+    #[command(visible_alias = "get")]
     Show {
         /// The key
         #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -37,7 +37,7 @@ pub enum KvCommand {
         stale: bool,
     },
     /// Set a key's value
-    #[command(alias = "put")]
+    #[command(visible_alias = "put")]
     Set(Put),
     /// Delete a key, or all keys below a prefix
     Delete {

@@ -43,7 +43,6 @@ pub enum MemberCommand {
     },
     /// Remove a member from the group, whether it runs or not; a leader hands over first, and the id is never
     /// used again
-    #[command(alias = "remove")]
     Delete {
         /// The member's id
         id: u64,
@@ -61,15 +60,6 @@ pub enum MemberCommand {
         id: u64,
         /// The member's new address
         #[arg(long, value_name = "HOST:PORT")]
-        address: String,
-    },
-    /// The same as `portolan member set`
-    #[command(hide = true)]
-    Address {
-        /// The member's id
-        id: u64,
-        /// The member's new address
-        #[arg(value_name = "HOST:PORT")]
         address: String,
     },
 }
@@ -117,7 +107,7 @@ impl Run for MemberCommand {
             Self::Confirm => {
                 session.change(group::confirm(), "the group is confirmed and serves clients").await
             }
-            Self::Set { id, address } | Self::Address { id, address } => {
+            Self::Set { id, address } => {
                 let sentence = format!(
                     "the group knows member {id} at {address}; if it does not run there yet, restart it with \
                      that address"

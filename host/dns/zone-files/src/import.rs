@@ -62,12 +62,10 @@ pub enum CheckAnswer<E> {
         attributes: AttributeSchemas,
     },
     /// The server refused the request with this message, which may name a set as `records[3]`. The second field
-    /// has the message's id and arguments, if the server sends them.
+    /// has the message's id and arguments.
     Refused(String, Option<Meaning>, E),
     /// The server did not answer.
     Failed(E),
-    /// The server runs a release that has no dry run.
-    Unchecked,
 }
 
 /// An import that the server would accept.
@@ -168,14 +166,14 @@ impl FileImport {
         loop {
             let merged = self.merge(existing);
             checks += 1;
-            // Send the dry run without record attributes such as `proxied`, because an older server refuses them. They
-            // are added once its answer says which it supports.
+            // Send the dry run without record attributes such as `proxied`, because the server refuses those that the
+            // zone's providers lack. They are added once its answer says which they support.
             let (mut specs, mut schemas) = (to_specs(&merged.sets), AttributeSchemas::new());
             specs.iter_mut().for_each(|it| it.attributes.0.clear());
             let refusals = match dry_run(specs).await {
                 CheckAnswer::Accepted { unsupported, refused, attributes } => {
                     schemas = attributes;
-                    let mut refusals = self.refused_aliases(|rtype| unsupported.contains(rtype));
+                    let mut refusals = self.refused_aliases(&unsupported);
                     let refused = refused.into_iter().filter(|(key, _)| self.is_new(key, &merged));
                     refusals
                         .extend(refused.map(|(key, why)| (key.clone(), message!("{key}: {why}"))));
@@ -192,7 +190,6 @@ impl FileImport {
                     refusals
                 }
                 CheckAnswer::Failed(error) => return Err(error),
-                CheckAnswer::Unchecked => self.refused_aliases(|_| true),
             };
             if refusals.is_empty() {
                 drop(merged);
@@ -234,13 +231,8 @@ impl FileImport {
         if let Some(key) = keys.into_iter().rfind(|key| self.is_new(key, merged)) {
             return vec![(key.clone(), Message::verbatim(message))];
         }
-        let unlisted = match meaning {
-            Some(it) => it.datum("unknown").filter(|_| it.id == "dns-no-provider-here-lists-line"),
-            // Servers before release 0.3.0 name the line only in these words.
-            None => {
-                message.split_once("lists the line ").and_then(|it| it.1.split([' ', ';']).next())
-            }
-        };
+        let unlisted = meaning.filter(|it| it.id == "dns-no-provider-here-lists-line");
+        let unlisted = unlisted.and_then(|it| it.datum("unknown"));
         // The server has reported an unknown ISP line. Blame the file's records on that line. But if the line came from
         // the import's `line` option, the option is wrong and the records are not.
         let is_on_it =
@@ -251,12 +243,9 @@ impl FileImport {
 
     /// An import converts a CNAME at the zone's apex to an ALIAS record. This returns the converted records that must
     /// be refused, because the DNS provider does not support ALIAS.
-    fn refused_aliases(
-        &self,
-        is_unsupported: impl Fn(&RecordType) -> bool,
-    ) -> Vec<(RecordKey, Message)> {
+    fn refused_aliases(&self, unsupported: &BTreeSet<RecordType>) -> Vec<(RecordKey, Message)> {
         let sets = self.file.sets.iter();
-        let aliases = sets.filter(|(key, it)| it.was_cname && is_unsupported(&key.rtype));
+        let aliases = sets.filter(|(key, it)| it.was_cname && unsupported.contains(&key.rtype));
         let refusals = aliases.map(|(key, _)| {
             let reason = message!("import-cannot-cname-allows-no-other", "{name} cannot be a CNAME, which allows no other records beside it, and the provider does not offer ALIAS instead", name = key.name);
             (key.clone(), reason)

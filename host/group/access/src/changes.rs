@@ -16,7 +16,6 @@ use crate::cache::{ROLES, TOKENS, USES};
 use crate::error::AccessError;
 use crate::holder::{Credential, Holder, LastUse, check_name};
 use crate::role::{BUILT_IN, Role, Rule, built_in};
-use crate::scope::Scope;
 use crate::sessions::is_session;
 use crate::token::{PREFIX, Token};
 
@@ -89,27 +88,18 @@ pub struct RoleView {
     pub description: String,
     /// The rules that say what the role allows.
     pub rules: Vec<Rule>,
-    /// Further rules of a built-in role, in scopes added after release 0.1.0. They are listed apart because clients of
-    /// that release could not parse them in `rules`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub added_rules: Vec<Rule>,
     /// Whether the role is built in. A built-in role cannot be changed.
     pub built_in: bool,
 }
 
 impl RoleView {
-    /// Builds the API's view of a role. A custom role keeps all its rules in `rules`, because clients write that field
-    /// back.
+    /// Builds the API's view of a role.
     pub fn new(name: &str, role: &Role) -> Self {
-        let built_in = built_in(name).is_some();
-        let is_added = |rule: &Rule| built_in && rule.scope == Scope::Sites;
-        let (added_rules, rules) = role.rules.iter().cloned().partition(is_added);
         Self {
             name: name.to_owned(),
             description: role.description.clone(),
-            rules,
-            added_rules,
-            built_in,
+            rules: role.rules.clone(),
+            built_in: built_in(name).is_some(),
         }
     }
 }

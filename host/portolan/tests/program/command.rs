@@ -141,7 +141,7 @@ fn a_server_that_is_not_there_is_one_sentence_and_exit_code_5() {
     drop(taken);
     for arguments in [
         &["namespace", "list", "--server", &address.to_string()][..],
-        &["events", "a/b", "--follow", "--server", &format!("http://{address}")],
+        &["timeline", "--follow", "--server", &format!("http://{address}")],
     ] {
         let output = output(arguments);
         let text = stderr(&output);
@@ -154,19 +154,19 @@ fn a_server_that_is_not_there_is_one_sentence_and_exit_code_5() {
 }
 
 #[test]
-fn completions_offer_current_commands_and_no_old_spellings() {
+fn completions_offer_no_internal_commands() {
     for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
-        let output = output(&["completions", shell]);
+        let output = output(&["completion", shell]);
         assert_eq!(output.status.code(), Some(0), "{shell}");
         let script = String::from_utf8(output.stdout).unwrap();
         assert!(script.contains("rebalance"), "{shell}: {script}");
-        assert!(!script.contains("add-zone"), "{shell} offers an old spelling");
+        assert!(!script.contains("supervise"), "{shell} offers an internal command");
     }
 }
 
 #[test]
 fn a_closed_stdout_pipe_is_no_error() {
-    for arguments in [&["completions", "zsh"][..], &["config", "show", "--default"]] {
+    for arguments in [&["completion", "zsh"][..], &["config", "show", "--default"]] {
         let mut child =
             portolan(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         drop(child.stdout.take());

@@ -12,12 +12,12 @@ use crate::dns::{CONFIG, bind, in_sync, want_accepted};
 impl Scene {
     async fn import(&self, text: &str, flags: &str) -> Ran {
         let file = self.file("import.zone", text);
-        let line = format!("import {file} --zone {ZONE} {flags}");
-        self.records(&line).await
+        let line = format!("import {ZONE} {file} {flags}");
+        self.zone(&line).await
     }
 
     async fn desired(&self) -> Value {
-        self.records(&format!("{ZONE} --json")).await.json()["records"].take()
+        self.zone(&format!("export {ZONE} --json")).await.json()["records"].take()
     }
 }
 
@@ -34,7 +34,7 @@ async fn reimporting_an_export_restores_lines_weights_and_disabled_records() {
     ]);
     want_accepted(&client, ZONE, records).await;
     let before = scene.desired().await;
-    let export = scene.records(&format!("export --zone {ZONE}")).await.done();
+    let export = scene.zone(&format!("export {ZONE}")).await.done();
 
     scene.import("www 5 A 192.0.2.9", "--replace").await.done();
     scene.import("ftp 5 A 192.0.2.9", "--line CU").await.done();
@@ -81,14 +81,14 @@ async fn neither_an_empty_file_nor_a_typo_nor_a_short_file_deletes_a_zone() {
 
     let short = "a 60 A 192.0.2.1";
     let list = json!([{"name": "a", "type": "A", "ttl": 60, "values": ["192.0.2.1"]}]);
-    let list = format!("{ZONE} --file {}", scene.file("list.json", &list.to_string()));
+    let list = format!("set {ZONE} --file {}", scene.file("list.json", &list.to_string()));
     for shown in [
         scene.import(short, "--replace --dry-run").await.done(),
-        scene.records(&format!("{list} --dry-run")).await.done(),
+        scene.zone(&format!("{list} --dry-run")).await.done(),
     ] {
         assert!(shown.contains("4 to delete, 1 unchanged"), "{shown}");
     }
-    for asked in [scene.import(short, "--replace").await, scene.records(&list).await] {
+    for asked in [scene.import(short, "--replace").await, scene.zone(&list).await] {
         assert_eq!(asked.code, Some(1), "{}", asked.stdout);
         assert!(asked.stderr.contains("deletes 4 of 5"), "{}", asked.stderr);
     }
@@ -133,7 +133,7 @@ async fn a_closed_pipe_changes_neither_the_import_nor_its_exit_code() {
     let scene = Scene::new().await;
     for (text, code) in [("www 60 A 192.0.2", 1), ("www 60 A 192.0.2.1", 0)] {
         let file = scene.file("piped.zone", text);
-        let line = format!("dns records import {file} --zone {ZONE}");
+        let line = format!("dns zone import {ZONE} {file}");
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let mut import = command(&scene.group, &line);
@@ -157,7 +157,7 @@ async fn cloudflares_cname_at_the_apex_is_an_alias_where_the_provider_has_one() 
                          "credentials": {"api-key": server.key()}});
     bind(&group.client(0), "pdns", &binding).await;
 
-    let import = command(&group, &format!("dns records import - --zone {ZONE}"));
+    let import = command(&group, &format!("dns zone import {ZONE} -"));
     let text = "example.test.\t1\tIN\tCNAME\tsite.example. ; cf_tags=cf-proxied:true\n";
     let said = with_input(import, text).await.done();
     assert!(said.contains("is an ALIAS now") && said.contains("was proxied"), "{said}");

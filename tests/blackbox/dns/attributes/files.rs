@@ -41,6 +41,6 @@ async fn a_diff_and_a_plan_show_the_proxy_switch() {
 
     account.run(&format!("dns zone set {ZONE} --mode watch")).await.done();
     account.run(&format!("dns record set {ZONE} www A --attribute proxied=false")).await.done();
-    let plan = account.run(&format!("dns plan {ZONE}")).await.stdout;
+    let plan = account.run(&format!("dns preview {ZONE}")).await.stdout;
     assert!(plan.contains("192.0.2.1 (proxied=true) -> "), "{plan}");
 }

@@ -43,7 +43,7 @@ async fn a_record_whose_name_is_masked_is_created_once_and_other_names_still_fai
         account.run(&format!("dns failover {name}.{ZONE} {SERVERS}")).await.done();
     }
     account.has(&["admin 192.0.2.1", "www 192.0.2.1"]).await;
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     account.blames("access-key-id", "cannot be read").await;
     account.has(&["admin 192.0.2.1", "www 192.0.2.2"]).await;
 
@@ -95,7 +95,7 @@ async fn a_hidden_set_is_not_overwritten_and_a_masked_value_is_not_written_for_e
     })
     .await;
     account.run("dns sync").await.done();
-    let plan = account.run("dns plan").await.stdout;
+    let plan = account.run("dns preview").await.stdout;
     assert!(plan.contains("cannot be read") && plan.contains("cannot be checked"), "{plan}");
     assert!(!plan.contains("changed outside"), "{plan}");
     let left = account.vendor.server.record_set(&hidden, "A").await.unwrap();
@@ -106,9 +106,9 @@ async fn a_hidden_set_is_not_overwritten_and_a_masked_value_is_not_written_for_e
 async fn a_masked_comment_blocks_no_failover_and_stays_as_it_is() {
     let account = cloudflare_with_token(WORD, &[proxied(WWW, "A", "192.0.2.1", "ask admin")]).await;
     account.run(&format!("dns failover {WWW} {SERVERS}")).await.done();
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     account.has(&["192.0.2.2 true ask admin team:web"]).await;
-    account.run("dns site set spare --ipv4 192.0.2.2,192.0.2.3").await.done();
+    account.run("site set spare --ipv4 192.0.2.2,192.0.2.3").await.done();
     account.has(&["192.0.2.2 true ask admin team:web", "192.0.2.3 true"]).await;
     let desired = account.run("export --json").await.done();
     assert!(!desired.contains("masked"), "{desired}");

@@ -24,7 +24,7 @@ async fn a_name_moves_behind_its_proxy_although_the_plan_has_no_tags() {
         check.stdout,
         check.stderr
     );
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     account.has(&["192.0.2.2 true shop"]).await;
     status_says(&account.group.client(0), ZONE, &["exceeding the quota"]).await;
 }

@@ -40,12 +40,12 @@ async fn a_private_spare_behind_the_proxy_is_unproven_and_the_proxy_stays() {
     account.run(&format!("dns service set {WWW} --type A")).await.done();
     let unused = "192.0.2.2 --ipv6 fd00::2";
     for (spare, is_doubted) in [(unused, false), ("100.64.0.2", true), ("10.0.0.2", true)] {
-        account.run(&format!("dns site set spare --ipv4 {spare}")).await.done();
+        account.run(&format!("site set spare --ipv4 {spare}")).await.done();
         account.run("dns sync --wait").await.done();
         let said = account.run("site evacuate home --json").await.stdout;
         assert_eq!(said.contains("may refuse the private address"), is_doubted, "{spare}: {said}");
     }
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     portolan_says(&account.group, "status --json", "9003").await;
     account.has(&["192.0.2.1 true shop team:web"]).await;
 }
@@ -84,7 +84,7 @@ async fn alibaba_with_two_addresses() -> Account<AliStub> {
     let account = Account::at(vendor).await;
     for line in [
         format!("dns failover {WWW} home=192.0.2.1 spare=192.0.2.9 --no-check --replace"),
-        "dns site set home --ipv4 192.0.2.1,192.0.2.2".to_owned(),
+        "site set home --ipv4 192.0.2.1,192.0.2.2".to_owned(),
         "dns sync --wait".to_owned(),
     ] {
         account.run(&line).await.done();
@@ -100,7 +100,7 @@ async fn a_key_without_the_right_to_change_remarks_still_takes_an_address_out() 
         .for_each(|_| account.vendor.fail_next("UpdateDomainRecordRemark", 403, "Forbidden.RAM"));
     account.run(&format!("dns service set {WWW} --attribute remark=shop")).await.done();
     portolan_says(&account.group, "status --json", "Forbidden.RAM").await;
-    account.run("dns site set home --ipv4 192.0.2.1").await.done();
+    account.run("site set home --ipv4 192.0.2.1").await.done();
     eventually("only one address is left", async || {
         let values = Vec::from_iter(account.vendor.records().into_iter().map(|it| it.value));
         (values == ["192.0.2.1"]).then_some(()).ok_or(format!("{values:?}"))

@@ -15,7 +15,7 @@ impl Account<CloudflareStub> {
 
     async fn tells(&self, words: &str) {
         eventually(&format!("an event says {words:?}"), async || {
-            let events = self.run("dns event list --json").await.done();
+            let events = self.run("timeline --json").await.done();
             events.contains(words).then_some(()).ok_or(events)
         })
         .await;
@@ -34,10 +34,10 @@ async fn a_watched_name_is_compared_with_what_others_do_and_moves_only_after_the
         let Ran { stdout, stderr, .. } = account.run(line).await;
         assert!(format!("{stdout}{stderr}").contains("only watches"), "{line}: {stdout}{stderr}");
     }
-    account.run("dns site drain home").await.done();
+    account.run("site drain home").await.done();
     account.tells("Portolan would have changed").await;
     account.run("dns sync --wait").await.done();
-    account.run("dns site resume home").await.done();
+    account.run("site resume home").await.done();
     account.tells("needs no change any more").await;
 
     let id = &account.vendor.records()[0].id;
@@ -154,7 +154,7 @@ async fn with_staging(mode: &str) -> (Account<CloudflareStub>, Cluster) {
     let setup = Setup { config: CONFIG.into(), ..Setup::default() };
     let staging = staging_copy(&account.group, setup, mode).await;
     account.run(&format!("dns record set {ZONE} www A 192.0.2.2")).await.done();
-    portolan_says(&staging, "dns event list --json", "would have changed").await;
+    portolan_says(&staging, "timeline --json", "would have changed").await;
     account.has(&["192.0.2.2 false"]).await;
     (account, staging)
 }

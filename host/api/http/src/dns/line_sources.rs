@@ -12,7 +12,7 @@ use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::params::{Names, Params};
 use crate::replies::Accepted;
-use crate::resource::{ByScope, routes_at};
+use crate::resource::{ByScope, routes_without_patch};
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
@@ -34,7 +34,7 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
         of_one("discard").post(discard, "Discard a held download").also(|it| it.fails(&[409])),
         route(LOOKUP, Scope::Dns).get(lookup, "Look up the line of a client"),
     ];
-    let documents = routes_at::<LineSourceResource, ByScope>(LineSourceResource::PATH, "");
+    let documents = routes_without_patch::<LineSourceResource, ByScope>();
     documents.into_iter().chain(actions)
 }
 

@@ -151,11 +151,6 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Marks the operation as deprecated.
-    pub(crate) fn deprecate(&mut self) {
-        self.json["deprecated"] = true.into();
-    }
-
     /// Declares further error statuses that the operation can return.
     pub(crate) fn fails(&mut self, statuses: &[u16]) {
         self.failures.extend(statuses);

@@ -8,7 +8,7 @@ use portolan_api_types::sites::{
 use portolan_desired::visit_site_documents;
 use serde_json::json;
 
-use crate::resource::{ByGrants, Routes, routes_at};
+use crate::resource::{ByGrants, Routes, routes_without_patch};
 use crate::route::{Route, route};
 use crate::sites;
 
@@ -32,7 +32,7 @@ pub(super) fn all() -> Vec<Route> {
         acting(PlanAction::Rollback, "Roll back a site plan"),
     ]);
     visit_site_documents(&mut routes);
-    routes.0.extend(routes_at::<SiteResources, ByGrants>(SiteResources::PATH, ""));
+    routes.0.extend(routes_without_patch::<SiteResources, ByGrants>());
     let moves = route(format!("{}/{{name}}/move", SiteResources::PATH), Scope::Sites);
     routes.0.push(moves.post(sites::move_resource, "Move a resource").example(json!({"to": "bj"})));
     routes.0

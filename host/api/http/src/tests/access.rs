@@ -164,11 +164,6 @@ GET    /api/v1/webhooks/{name}                                reader operator ad
 PUT    /api/v1/webhooks/{name}                                operator admin
 DELETE /api/v1/webhooks/{name}                                operator admin
 POST   /api/v1/webhooks/{name}/test                           operator admin
-GET    /api/v1/dns/webhooks                                   reader operator admin
-GET    /api/v1/dns/webhooks/{name}                            reader operator admin
-PUT    /api/v1/dns/webhooks/{name}                            operator admin
-DELETE /api/v1/dns/webhooks/{name}                            operator admin
-POST   /api/v1/dns/webhooks/{name}/test                       operator admin
 GET    /api/v1/dns/line-sources                               reader operator admin
 GET    /api/v1/dns/line-sources/{name}                        reader operator admin
 PUT    /api/v1/dns/line-sources/{name}                        operator admin

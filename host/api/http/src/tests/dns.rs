@@ -15,7 +15,7 @@ const DOCUMENTS: [(&str, &str, &str); 2] = [
         r#"{"lines": ["CU"], "addresses": {"ipv4": ["203.0.113.1"]}}"#,
     ),
     (
-        "/api/v1/dns/webhooks/ops",
+        "/api/v1/webhooks/ops",
         r#"{"url": "https://hooks.example.com/a"}"#,
         r#"{"url": "https://hooks.example.com/b"}"#,
     ),
@@ -86,7 +86,7 @@ async fn a_webhook_never_shows_its_url_and_does_not_support_patch() {
     let none = ("", "");
     let made = daemon.ask("PUT", path, none, document).await;
     assert!(!made.body.contains("/a"), "{}", made.body);
-    let listed = daemon.ask("GET", "/api/v1/dns/webhooks", none, "").await;
+    let listed = daemon.ask("GET", "/api/v1/webhooks", none, "").await;
     assert!(listed.body.contains("ops"), "{}", listed.body);
     assert!(!listed.body.contains("example.com/a"), "{}", listed.body);
     let wrong = daemon.ask("PATCH", path, none, "{}").await;

@@ -140,13 +140,3 @@ fn a_union_with_a_tag_says_which_variant_each_value_means() {
     let variant = document.pointer(&variant[1..]).unwrap();
     assert_eq!(variant["properties"]["method"]["enum"], json!(["dns"]));
 }
-
-#[test]
-fn only_the_webhooks_under_dns_are_deprecated() {
-    let document = document(&table());
-    for route in crate::routes() {
-        let operation = &document["paths"][&route.template][route.method.as_str().to_lowercase()];
-        let is_old = route.template.starts_with("/api/v1/dns/webhooks");
-        assert_eq!(operation["deprecated"].as_bool(), is_old.then_some(true), "{route:?}");
-    }
-}

@@ -41,14 +41,13 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
 }
 
 #[tokio::test]
-async fn clients_of_the_first_release_find_no_new_scope_in_built_in_roles() {
+async fn built_in_roles_list_the_scope_of_sites_among_their_rules() {
     let daemon = Daemon::closed().await;
     let token = daemon.token("root", "admin").await;
     for path in ["/api/v1/access/me", "/api/v1/access/roles/reader"] {
         let (_, role) = text(daemon.with(&token, "GET", path, "").await).await;
         let role: Value = serde_json::from_str(&role).unwrap();
-        assert!(!role["rules"].to_string().contains("sites"), "{role}");
-        assert_eq!(role["added_rules"][0]["scope"], "sites");
+        assert!(role["rules"].to_string().contains("sites"), "{role}");
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
 }

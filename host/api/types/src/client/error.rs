@@ -14,7 +14,7 @@ const PREPARING: [&str; 5] = [
     "plugin-policy-awaited",
     "plugin-policy-compiling",
 ];
-/// The ending of the messages in `PREPARING`. It identifies them if the server is too old to send ids.
+/// The ending of the messages in `PREPARING`. It is left out while the client waits by itself.
 const TRY_AGAIN: &str = "; try again soon";
 
 /// Why a client cannot be made.
@@ -89,8 +89,8 @@ impl CallError {
     pub(crate) fn preparation(&self) -> Option<&str> {
         let Self::Refused { status: 503, message, original, .. } = self else { return None };
         let has_id = |id: &&str| original.as_ref().is_some_and(|it| it.find(id).is_some());
-        let reason = message.split_once(TRY_AGAIN).map(|(reason, _)| reason);
-        reason.or(PREPARING.iter().any(has_id).then_some(message))
+        let reason = message.split_once(TRY_AGAIN).map_or(&**message, |(reason, _)| reason);
+        PREPARING.iter().any(has_id).then_some(reason)
     }
 
     pub(crate) fn refused(status: StatusCode, body: &str) -> Self {
@@ -157,18 +157,15 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_still_prepares_is_recognised_by_the_id_or_by_an_old_servers_words() {
+    fn a_member_that_still_prepares_is_recognised_by_the_id() {
         let reason = |error| {
             let body = serde_json::json!({ "error": error }).to_string();
             let error = CallError::refused(StatusCode::SERVICE_UNAVAILABLE, &body);
             error.preparation().map(str::to_owned)
         };
-        let with_id =
-            |id: &str| serde_json::json!({"message": "busy", "message_id": id, "message_args": {}});
+        let with_id = |id: &str| serde_json::json!({"message": "busy; try again soon", "message_id": id, "message_args": {}});
         assert_eq!(reason(with_id("plugin-policy-compiling")).as_deref(), Some("busy"));
         assert_eq!(reason(with_id("group-no-leader")), None);
-        let old = serde_json::json!({"message": "compiling; try again soon"});
-        assert_eq!(reason(old).as_deref(), Some("compiling"));
     }
 
     #[test]

@@ -1,9 +1,6 @@
 //! The bodies of requests about clusters.
-//!
-//! A daemon refuses unknown fields, so a client omits the fields added after release 0.1.0 unless they are set.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Not;
 
 use portolan_engine::{ClusterMode, EngineKind, Role};
 use portolan_shards::{
@@ -44,20 +41,16 @@ pub struct ClusterBody {
     pub engine: Option<EngineKind>,
     /// Whether the cluster is sharded or a replica set. In a replica set, all nodes form one shard, and the first is
     /// its master.
-    #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub mode: ClusterMode,
     /// The TLS settings for the nodes. If omitted, the nodes are reached without TLS.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub tls: Option<TlsSettings>,
     /// The site and the priority of nodes, by their addresses.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub placement: BTreeMap<String, Placement>,
     /// Whether to spread each shard over sites and hosts. If left out, true if a node has a site.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub spread: Option<bool>,
 }
 
@@ -75,20 +68,12 @@ pub struct ImportBody {
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
     /// The TLS settings for the nodes. If omitted, the nodes are reached without TLS.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
     pub tls: Option<TlsSettings>,
     /// The site and the priority of nodes, by their addresses.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(!skip_serializing_if)]
     pub placement: BTreeMap<String, Placement>,
     /// A Redis Sentinel from which the cluster's nodes are discovered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
     pub sentinel: Option<SentinelSource>,
     /// Whether Portolan manages the cluster or only watches it. By default it manages it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
     pub mode: Option<Mode>,
 }
 
@@ -123,8 +108,7 @@ pub struct NodesBody {
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
     /// The site and the priority of nodes, by their addresses.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub placement: BTreeMap<String, Placement>,
 }
 
@@ -151,13 +135,11 @@ pub struct NodeBody {
     #[serde(default)]
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub site: Option<String>,
     /// The node's failover priority. A lower value is preferred, and 0 is never promoted. Without one, the priority
     /// configured on the server applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub priority: Option<u32>,
 }
 
@@ -171,8 +153,6 @@ fn slave() -> Role {
 #[schemars(rename = "AddressBody")]
 pub struct NodeChangeBody {
     /// The new address of a node that has moved.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
     pub addr: Option<String>,
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
@@ -209,8 +189,6 @@ pub struct FailoverBody {
     /// The id of the replica to promote. If empty, the replica with the most recent data is chosen.
     pub preferred_node_id: String,
     pub force: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(!skip_serializing_if)]
     pub options: Option<FailoverOptions>,
 }
 
@@ -251,8 +229,6 @@ pub struct TraitsBody {
     pub draining: Option<bool>,
     /// Accepts that the shard has lost writes. This clears the reported problem, and lets the replicas copy the
     /// master's data as it is.
-    #[serde(skip_serializing_if = "Not::not")]
-    #[schemars(!skip_serializing_if)]
     pub accept_loss: bool,
 }
 
@@ -277,14 +253,13 @@ pub struct MigrateBody {
     #[schemars(!skip_serializing)]
     pub slot_only_of_kvctl: BoolOrText,
     /// Migrates even if no replica of the target shard is replicating from its master.
-    #[serde(default, skip_serializing_if = "Not::not")]
-    #[schemars(!skip_serializing_if)]
+    #[serde(default)]
     pub force: bool,
     /// The risks that are accepted for these slots.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default)]
     pub accept: BTreeSet<Risk>,
     /// The average rate that pauses between the steps keep to, in bytes per second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub max_bytes_per_s: Option<u64>,
 }
 
@@ -337,10 +312,8 @@ pub struct RebalanceBody {
     pub max_slots: u32,
     pub max_bytes: Option<u64>,
     /// The risks that are accepted for these slots.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub accept: BTreeSet<Risk>,
     /// The average rate that pauses between the steps keep to, in bytes per second.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_bytes_per_s: Option<u64>,
 }
 
@@ -349,7 +322,6 @@ pub struct RebalanceBody {
 #[serde(default, deny_unknown_fields)]
 pub struct PlanRate {
     /// Replaces the plan's rate limit, in bytes per second.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub max_bytes_per_s: Option<u64>,
 }
 
@@ -396,6 +368,5 @@ impl From<PlanTrigger> for Trigger {
 #[serde(default, deny_unknown_fields)]
 pub struct AdoptNodeBody {
     /// Keeps the server's data: the node becomes the master, and the shard's other nodes give up their data.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
 }

@@ -57,9 +57,7 @@ impl Run for RoleCommand {
                 let role = role.ok_or(ClientError::refused(404, unknown))?;
                 match session.json() {
                     true => session.show_json(&json!(role)),
-                    false => {
-                        session.line(&rules_text(&[role.rules, role.added_rules].concat(), "\n"))
-                    }
+                    false => session.line(&rules_text(&role.rules, "\n")),
                 }
             }
             Self::Set { name, allow, description } => {
@@ -88,13 +86,9 @@ async fn find(session: &Session, name: &str) -> Result<Option<RoleView>, ClientE
 }
 
 fn roles_table(roles: &[RoleView], width: Option<u16>) -> String {
-    let rows = roles.iter().map(|role| {
-        [
-            role.name.clone(),
-            rules_text(&[&role.rules[..], &role.added_rules].concat(), " "),
-            role.description.clone(),
-        ]
-    });
+    let rows = roles
+        .iter()
+        .map(|role| [role.name.clone(), rules_text(&role.rules, " "), role.description.clone()]);
     table(["NAME", "ALLOWS", "DESCRIPTION"], rows, width)
 }
 

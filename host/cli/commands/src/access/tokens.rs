@@ -13,7 +13,6 @@ use crate::{ClientError, Run, Session, resource};
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Make a token, and print it: it is never shown again
-    #[command(alias = "new")]
     Create {
         /// The token's name, which appears in the audit log
         name: String,
@@ -35,7 +34,6 @@ pub enum TokenCommand {
         name: String,
     },
     /// Revoke a token: from now on, nobody can use it
-    #[command(alias = "revoke")]
     Delete {
         /// The token's name
         name: String,

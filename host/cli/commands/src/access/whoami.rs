@@ -24,12 +24,7 @@ fn text(me: &Me) -> String {
         IdentityKind::File => "You have the token of this member's configuration.".to_owned(),
         kind => format!("You are {}, by your {}.", me.name, word(&kind)),
     };
-    format!(
-        "{name}\nRole {}: {}\n\n{}",
-        me.role,
-        me.description,
-        rules_text(&[&me.rules[..], &me.added_rules].concat(), "\n")
-    )
+    format!("{name}\nRole {}: {}\n\n{}", me.role, me.description, rules_text(&me.rules, "\n"))
 }
 
 #[cfg(test)]

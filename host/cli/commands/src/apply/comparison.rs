@@ -138,10 +138,6 @@ pub(crate) async fn fetch<A: Payload>(
             Err(error) if error.status() == Some(503) && Instant::now() < deadline => {
                 sleep(PAUSE).await
             }
-            Err(error) if error.status() == Some(404) => {
-                let message = "this member's release has no export, diff or apply; upgrade it, or ask another member";
-                return Err(ClientError::Failed(message.to_owned()));
-            }
             answer => return Ok(answer?),
         }
     }

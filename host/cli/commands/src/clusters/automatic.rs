@@ -36,26 +36,6 @@ pub enum BalancingCommand {
     },
 }
 
-/// The syntax of `portolan cluster balancing` in earlier releases, with the cluster before the verb.
-#[derive(Debug, Args)]
-pub struct AutomaticArgs {
-    /// The cluster
-    #[arg(value_name = "NS/NAME")]
-    cluster: ClusterRef,
-    #[command(subcommand)]
-    command: Option<AutomaticCommand>,
-}
-
-#[derive(Debug, Subcommand)]
-enum AutomaticCommand {
-    /// Show whether the cluster balances itself, and how [default]
-    Show,
-    /// Turn automatic balancing off
-    Off,
-    /// Turn automatic balancing on; replaces all earlier balancing options
-    On(Balancing),
-}
-
 /// How a cluster is to balance itself.
 #[derive(Debug, Args)]
 pub struct Balancing {
@@ -101,18 +81,6 @@ fn hours(text: &str) -> Result<Hours, String> {
     Ok(Hours { from: hour(from)?, to: hour(to)? })
 }
 
-impl Run for AutomaticArgs {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let Self { cluster, command } = self;
-        let command = match command.unwrap_or(AutomaticCommand::Show) {
-            AutomaticCommand::Show => BalancingCommand::Show { cluster },
-            AutomaticCommand::On(how) => BalancingCommand::Set { cluster, how },
-            AutomaticCommand::Off => BalancingCommand::Delete { cluster },
-        };
-        command.run(session).await
-    }
-}
-
 impl Run for BalancingCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (call, cluster) = match self {
@@ -151,24 +119,19 @@ mod tests {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        automatic: AutomaticArgs,
+        how: Balancing,
     }
 
     fn sent(line: &str) -> Value {
         let line = Line::try_parse_from(line.split_whitespace()).unwrap();
-        match line.automatic.command {
-            Some(AutomaticCommand::On(on)) => {
-                serde_json::to_value(on.into_body(&Value::Null)).unwrap()
-            }
-            other => panic!("{other:?}"),
-        }
+        json!(line.how.into_body(&Value::Null))
     }
 
     #[test]
     fn omitted_balancing_flags_get_the_defaults_of_the_api() {
         let usual: Automatic = serde_json::from_value(json!({"policy": "even-slots"})).unwrap();
-        assert_eq!(sent("automatic a/b on --policy even-slots"), json!(usual));
-        let all = "automatic a/b on --policy p --setting x=3 --setting y=z --interval-s 60 \
+        assert_eq!(sent("set --policy even-slots"), json!(usual));
+        let all = "set --policy p --setting x=3 --setting y=z --interval-s 60 \
                    --hours 22-6 --max-moves 1 --max-slots 2 --max-bytes 3 --rate 2KiB/s";
         let body = json!({
             "policy": "p", "settings": {"x": 3, "y": "z"}, "interval_s": 60,
@@ -187,10 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_balancing_command_defaults_to_show() {
-        let line = Line::try_parse_from(["automatic", "a/b"]).unwrap();
-        assert!(line.automatic.command.is_none());
-        assert!(Line::try_parse_from(["automatic", "a/b", "on"]).is_err());
+    fn the_options_of_balancing_are_shown_below_a_sentence() {
         let cluster = "a/b".parse().unwrap();
         assert_eq!(
             automatic_text(&cluster, &json!({"policy": "p", "hours": null})),

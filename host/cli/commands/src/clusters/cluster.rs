@@ -6,7 +6,7 @@ use portolan_shards::{ClusterRef, Name};
 use secrecy::ExposeSecret as _;
 use serde_json::json;
 
-use super::automatic::{AutomaticArgs, BalancingCommand};
+use super::automatic::BalancingCommand;
 use super::create::CreateCluster;
 use super::import::ImportCluster;
 use super::listing::ClusterFilter;
@@ -74,13 +74,6 @@ pub enum ClusterCommand {
         #[arg(long)]
         adopt: bool,
     },
-    /// The same as `portolan cluster show --settings`
-    #[command(hide = true)]
-    Settings {
-        /// The cluster
-        #[arg(value_name = "NS/NAME")]
-        cluster: ClusterRef,
-    },
     /// Change a cluster's settings; those that are not given stay the same
     Set {
         /// The cluster
@@ -90,7 +83,6 @@ pub enum ClusterCommand {
         changes: Changes,
     },
     /// Store a new password, after it was changed on every node
-    #[command(alias = "password")]
     SetPassword {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -105,9 +97,6 @@ pub enum ClusterCommand {
     /// Show or change whether a cluster balances itself
     #[command(subcommand)]
     Balancing(BalancingCommand),
-    /// The same as `portolan cluster balancing`
-    #[command(hide = true)]
-    Automatic(AutomaticArgs),
 }
 
 impl Run for ClusterCommand {
@@ -125,12 +114,12 @@ impl Run for ClusterCommand {
                 let call = api::clusters(&namespace);
                 show(session, call, |all| all.clusters.join("\n")).await
             }
-            Self::Show { cluster, settings: true, .. } | Self::Settings { cluster } => {
+            Self::Show { cluster, settings: true, .. } => {
                 settings::print(session, api::settings(&cluster)).await
             }
             Self::Show { cluster, load: true, .. } => load::measure(session, &cluster).await,
             Self::Show { cluster, secrets, status, .. } => {
-                // An older daemon has no figures, and the topology is worth showing without them.
+                // The topology is worth showing even if the figures cannot be read.
                 let usage = match session.json() {
                     true => None,
                     false => session.fetch(api::usage(&cluster)).await.ok(),
@@ -164,7 +153,6 @@ impl Run for ClusterCommand {
             Self::SetTls(set) => set.run(session).await,
             Self::Roll(roll) => roll.run(session, Signals::new()?.next()).await,
             Self::Balancing(command) => command.run(session).await,
-            Self::Automatic(automatic) => automatic.run(session).await,
         }
     }
 }

@@ -15,22 +15,7 @@ use crate::{ClientError, Run, Session, resource};
 
 /// Moves slots from shard to shard.
 #[derive(Debug, Args)]
-#[command(subcommand_negates_reqs = true, mut_subcommands = |it| it.hide(true))]
 pub struct Migrate {
-    #[command(flatten)]
-    start: Option<Start>,
-    // Clap never fills an optional group that has groups of its own, so these two cannot be part of `Start`.
-    #[command(flatten)]
-    rate: Rate,
-    #[command(flatten)]
-    consent: Consent,
-    // Earlier releases had the subcommands of `portolan migration` here, so they stay as hidden aliases.
-    #[command(subcommand)]
-    command: Option<MigrationCommand>,
-}
-
-#[derive(Debug, Args)]
-struct Start {
     /// The cluster
     #[arg(value_name = "NS/NAME")]
     cluster: ClusterRef,
@@ -49,6 +34,10 @@ struct Start {
     /// Wait for the end and show the progress; the migration goes on if you interrupt the wait
     #[arg(long)]
     wait: bool,
+    #[command(flatten)]
+    rate: Rate,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 /// The subcommands of `portolan migration`.
@@ -88,19 +77,6 @@ impl Slots {
     }
 }
 
-impl Run for Migrate {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
-        match (self.command, self.start) {
-            (Some(command), None) => command.run(session).await,
-            (None, Some(start)) => start.run(session, self.rate, self.consent).await,
-            _ => Err(ClientError::Usage(
-                "name a cluster, its slots and the target shard: see `portolan migrate --help`"
-                    .into(),
-            )),
-        }
-    }
-}
-
 impl Run for MigrationCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match self {
@@ -117,16 +93,16 @@ impl Run for MigrationCommand {
     }
 }
 
-impl Start {
-    async fn run(self, session: &Session, rate: Rate, consent: Consent) -> Result<(), ClientError> {
+impl Run for Migrate {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
         let body = MigrateBody {
             target: self.to,
             slot: NumberOrText::Text(self.slots.0),
             slot_only: BoolOrText::Bool(self.slot_only),
             slot_only_of_kvctl: BoolOrText::default(),
             force: self.force,
-            accept: consent.accept.into_iter().collect(),
-            max_bytes_per_s: rate.max_bytes_per_s,
+            accept: self.consent.accept.into_iter().collect(),
+            max_bytes_per_s: self.rate.max_bytes_per_s,
         };
         let reply = session.api.call(api::migrate(&self.cluster, &body)).await?;
         let ids = reply.read()?.migrations;

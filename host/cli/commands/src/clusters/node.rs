@@ -94,7 +94,6 @@ pub enum NodeCommand {
     Resume(ResumeNode),
     /// Remove a replica from its shard and from the cluster; Kvrocks keeps its data, Redis and Valkey delete
     /// it
-    #[command(alias = "remove")]
     Delete {
         /// The cluster
         #[arg(value_name = "NS/NAME")]

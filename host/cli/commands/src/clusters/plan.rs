@@ -29,7 +29,6 @@ pub enum PlanCommand {
     /// Show the moves of a plan
     Show(PlanRef),
     /// Carry out a plan: queue its moves as migrations
-    #[command(alias = "apply")]
     Run(Start),
     /// Pause a plan: the step in transit ends, and no other starts
     Pause(PlanRef),

@@ -1,6 +1,6 @@
-//! Fixtures for the answers of the cluster API. They have the fields that 0.1.0 sends, and one unknown field.
+//! Fixtures for the answers of the cluster API. They have the required fields, and one unknown field.
 
-use portolan_api_types::clusters::{self as api, FailoverBody, MigrateBody, NumberOrText};
+use portolan_api_types::clusters::NodeChangeBody;
 use portolan_engine::SlotRange;
 use portolan_shards::{JobView, NodeStatus, PlanView, ShardView};
 use portolan_types::Message;
@@ -66,41 +66,9 @@ fn a_shard_is_read_as_the_contract_shows_it() {
 }
 
 #[test]
-fn a_request_has_no_field_that_the_first_release_refuses_unless_it_is_set() {
-    let cluster = "a/b".parse().unwrap();
-    let migrate = |force| {
-        let body = MigrateBody {
-            target: 1,
-            slot: NumberOrText::Number(5),
-            slot_only: Default::default(),
-            slot_only_of_kvctl: Default::default(),
-            force,
-            accept: Default::default(),
-            max_bytes_per_s: None,
-        };
-        api::migrate(&cluster, &body)
-    };
-    let plain = migrate(false);
-    assert_eq!(plain.path, "/api/v1/namespaces/a/clusters/b/migrate");
-    let body = json!({"target": 1, "slot": 5, "slot_only": false});
-    assert_eq!(plain.body, Some(body));
-    assert_eq!(migrate(true).body.unwrap()["force"], true);
-    let failover = api::failover(&cluster, 0, &FailoverBody::default());
-    let body = json!({"preferred_node_id": "", "force": false});
-    assert_eq!(failover.body, Some(body));
-
-    fn is_sent_as<T: DeserializeOwned + serde::Serialize>(body: Value) {
-        assert_eq!(json!(from_value::<T>(body.clone()).unwrap()), body);
-    }
-    let nodes = json!({"nodes": ["h:1"], "username": "", "password": ""});
-    is_sent_as::<api::NodesBody>(nodes.clone());
-    is_sent_as::<api::ImportBody>(nodes);
-    is_sent_as::<api::ClusterBody>(json!({
-        "name": "b", "nodes": [], "replicas": 1, "username": "", "password": "", "engine": null
-    }));
-    is_sent_as::<api::NodeBody>(
-        json!({"addr": "h:1", "role": "slave", "username": "", "password": ""}),
-    );
-    is_sent_as::<api::NodeChangeBody>(json!({"addr": "h:1"}));
-    is_sent_as::<api::NodeChangeBody>(json!({"site": null, "priority": 0}));
+fn a_change_of_a_node_tells_an_omitted_field_from_a_cleared_one() {
+    let sent = |body: Value| json!(from_value::<NodeChangeBody>(body).unwrap());
+    assert_eq!(sent(json!({"addr": "h:1"})), json!({"addr": "h:1"}));
+    let cleared = json!({"addr": null, "site": null, "priority": 0});
+    assert_eq!(sent(cleared.clone()), cleared);
 }

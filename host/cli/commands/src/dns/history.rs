@@ -1,4 +1,4 @@
-//! `portolan dns history`.
+//! `portolan dns zone history --sent`.
 
 use portolan_api_types::dns::{self, HistoryEntry};
 use portolan_dns::ZoneName;

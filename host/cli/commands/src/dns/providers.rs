@@ -51,29 +51,6 @@ pub enum ProviderCommand {
         #[arg(long)]
         force: bool,
     },
-    /// The same as `portolan dns zone bind`
-    #[command(hide = true)]
-    AddZone {
-        /// The account
-        #[arg(value_name = "NAME", value_parser = BindingName::parse)]
-        name: BindingName,
-        /// The zone
-        #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
-        zone: ZoneName,
-    },
-    /// The same as `portolan dns zone unbind`
-    #[command(hide = true)]
-    RemoveZone {
-        /// The account
-        #[arg(value_name = "NAME", value_parser = BindingName::parse)]
-        name: BindingName,
-        /// The zone
-        #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
-        zone: ZoneName,
-        /// Unbind the zone even if no other account has all of its records
-        #[arg(long)]
-        force: bool,
-    },
     /// Ask the DNS service which zones the account has; fails if a configured zone is missing
     Check {
         /// The account
@@ -119,8 +96,6 @@ impl Run for ProviderCommand {
                 resource::set::<ProviderResource>(session, name.as_str(), given, Force { force })
                     .await
             }
-            Self::AddZone { name, zone } => bind(session, zone, &name).await,
-            Self::RemoveZone { name, zone, force } => unbind(session, &zone, &name, force).await,
             Self::Check { name } => check(session, &name).await,
             Self::Test(arguments) => arguments.run(session).await,
             Self::Delete { name, force } => {

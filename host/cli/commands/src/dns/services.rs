@@ -7,7 +7,7 @@ use clap::Subcommand;
 use portolan_api_types::dns::{
     self, KeepRecords, OneLine, OwnerView, ReleasedLines, ServiceList, ServiceResource, ServiceView,
 };
-use portolan_api_types::resource::{NoOptions, Resource as _, description};
+use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_dns::{Family, LineCode, ServiceName};
 use portolan_lines::{NodeRole, Service, SiteChoice, Target};
 use serde_json::{Value, json};
@@ -107,9 +107,6 @@ impl Run for ServiceCommand {
                     true => "stay at the provider, unmanaged",
                     false => "go with it, including those that it adopted",
                 };
-                if keep_records {
-                    check_keeps_records(session).await?;
-                }
                 let delete = ServiceResource::delete(name.as_str(), KeepRecords { keep_records });
                 let sentence = format!("service {name} is deleted; its records {fate}");
                 session.change(delete, &sentence).await
@@ -125,20 +122,6 @@ async fn is_out_of_reach(session: &Session, name: &ServiceName) -> Option<bool> 
     let zones = session.fetch(dns::zones()).await.ok()?.zones;
     let zone = zones.iter().find(|it| service.json()["zone"] == it.zone.as_str())?;
     Some(zone.watched || zone.provider.is_none())
-}
-
-/// Fails if the server is too old to know `keep_records`, because it would delete the records.
-async fn check_keeps_records(session: &Session) -> Result<(), ClientError> {
-    let reply = session.api.call(description()).await?;
-    let path = format!("{}/{{{}}}", ServiceResource::PATH, ServiceResource::KEY);
-    let delete = &reply.json()["paths"][path]["delete"];
-    match delete.to_string().contains("keep_records") {
-        true => Ok(()),
-        false => Err(ClientError::Failed(
-            "nothing was changed: the server is too old for --keep-records; upgrade it first"
-                .to_owned(),
-        )),
-    }
 }
 
 fn released_text(name: &ServiceName, released: &ReleasedLines) -> String {

@@ -1,4 +1,4 @@
-//! The `portolan site` commands that use the DNS steering API, and their old spelling `portolan dns site`.
+//! The `portolan site` commands that use the DNS steering API.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -15,21 +15,6 @@ use super::site_changes::SiteChanges;
 use crate::resource::{self, SetArguments};
 use crate::table::{labelled_table, or_empty, time};
 use crate::{ClientError, Run, Session};
-
-/// The subcommands of `portolan dns site`.
-#[derive(Debug, Subcommand)]
-pub enum SiteCommand {
-    /// Show all sites and their states
-    List,
-    /// Show a site in full
-    Show {
-        /// The site
-        #[arg(value_name = "CODE", value_parser = SiteCode::parse)]
-        code: SiteCode,
-    },
-    #[command(flatten)]
-    Change(SiteChange),
-}
 
 /// The subcommands that change a site.
 #[derive(Debug, Subcommand)]
@@ -87,16 +72,6 @@ pub enum ForcedState {
     Up,
     /// The site serves no lines
     Down,
-}
-
-impl Run for SiteCommand {
-    async fn run(self, session: &Session) -> Result<(), ClientError> {
-        match self {
-            Self::List => resource::list::<SiteResource>(session, sites_table).await,
-            Self::Show { code } => resource::show::<SiteResource>(session, code.as_str()).await,
-            Self::Change(change) => change.run(session).await,
-        }
-    }
 }
 
 impl Run for SiteChange {

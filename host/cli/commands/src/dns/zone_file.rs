@@ -1,6 +1,4 @@
 //! `portolan dns zone import`, `export` and `set`: all records of a zone, from and to a file.
-//!
-//! The command line reads and writes the files itself, so it works with servers of any release.
 
 mod export;
 mod import;
@@ -17,9 +15,10 @@ use portolan_types::mode::Mode;
 use portolan_zone_files::{ZoneSets, from_specs};
 use serde::Serialize;
 
-pub(super) use self::export::ExportFlags;
-pub(super) use self::import::{ImportFlags, adopt_file};
-pub(super) use self::set::{SetFlags, set};
+use self::export::ExportFlags;
+use self::import::ImportFlags;
+pub(super) use self::import::adopt_file;
+use self::set::{SetFlags, set};
 use crate::{ClientError, Run, Session};
 
 /// The subcommands of `portolan dns zone` that read or write a file of records.
@@ -80,19 +79,13 @@ fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ClientError> {
     from_specs(records).map_err(|it| ClientError::Failed(it.0.to_string()))
 }
 
-/// Asks the server to validate records without storing them. None if the server is too old to support a dry run.
+/// Asks the server to validate records without storing them.
 async fn dry_run(
     session: &Session,
     zone: &ZoneName,
     body: &impl Serialize,
     allow_empty: bool,
-) -> Result<Option<RecordsView>, CallError> {
+) -> Result<RecordsView, CallError> {
     let options = RecordsOptions { allow_empty, dry_run: true };
-    match session.fetch(dns::put_records(zone, body, options)).await {
-        Err(CallError::Refused { message, .. }) if message.contains("unknown field `dry_run`") => {
-            session.note("the server is too old to check records without taking them");
-            Ok(None)
-        }
-        answer => answer.map(Some),
-    }
+    session.fetch(dns::put_records(zone, body, options)).await
 }

@@ -52,7 +52,6 @@ pub enum ZoneCommand {
         force: bool,
     },
     /// Remove a zone from the embedded DNS server, once no `local` provider is configured for it
-    #[command(alias = "remove")]
     Delete {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]

@@ -31,13 +31,13 @@ pub trait Daemon: Send + Sync + 'static {
         tag: &str,
     ) -> impl Future<Output = Result<(), GatewayError>> + Send;
 
-    /// Changes one record set. False if the daemon finds no such set or value, or is too old to know the request.
+    /// Changes one record set. Removing a value that is not there succeeds.
     fn patch(
         &self,
         zone: &ZoneName,
         key: &RecordKey,
         patch: &SetPatch,
-    ) -> impl Future<Output = Result<bool, GatewayError>> + Send;
+    ) -> impl Future<Output = Result<(), GatewayError>> + Send;
 
     /// Whether the desired record set `key` contains the value `content`.
     fn has_value(
@@ -92,10 +92,10 @@ impl Daemon for Client {
         zone: &ZoneName,
         key: &RecordKey,
         patch: &SetPatch,
-    ) -> Result<bool, GatewayError> {
+    ) -> Result<(), GatewayError> {
         match self.call(record_sets::patch(&address(zone, key), patch)).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.status() == Some(404) => Ok(false),
+            Ok(_) => Ok(()),
+            Err(error) if error.code() == Some("not_found") && patch.add.is_empty() => Ok(()),
             // 409 means that the provider has a conflicting record set that Portolan does not manage. Report that as
             // records not written, not as a failed request.
             Err(error) if error.status() == Some(409) => {
@@ -113,10 +113,7 @@ impl Daemon for Client {
     ) -> Result<bool, GatewayError> {
         let set = match self.call(record_sets::get(&address(zone, key))).await {
             Ok(reply) => reply.read()?,
-            // A 404 may mean that the daemon is too old for this route, so read the whole zone instead.
-            Err(error) if error.status() == Some(404) => {
-                return Ok(self.records(zone).await?.0.has(key, content));
-            }
+            Err(error) if error.code() == Some("not_found") => return Ok(false),
             Err(error) => return Err(error.into()),
         };
         Ok(set.values.iter().any(|value| value.0.content == content))

@@ -40,19 +40,15 @@ impl<D: Daemon> Editor<D> {
         retrying(|| self.attempt(zone, &change)).await
     }
 
-    /// Patches the record sets `keys` one by one, which cannot conflict with other writers. If the daemon cannot patch,
-    /// applies the equivalent `change` by compare-and-set.
+    /// Patches the record sets `keys` one by one, which cannot conflict with other writers.
     pub(crate) async fn patch(
         &self,
         zone: &ZoneName,
         keys: &[RecordKey],
         patch: &SetPatch,
-        change: impl Fn(&mut Records),
     ) -> Result<(), GatewayError> {
         for key in keys {
-            if !retrying(|| self.daemon.patch(zone, key, patch)).await? {
-                return self.edit(zone, change).await;
-            }
+            retrying(|| self.daemon.patch(zone, key, patch)).await?;
         }
         Ok(())
     }

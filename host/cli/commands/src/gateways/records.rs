@@ -79,11 +79,6 @@ impl Records {
             self.sets.remove(key);
         }
     }
-
-    pub(crate) fn has(&self, key: &RecordKey, content: &str) -> bool {
-        let set = self.sets.get(key);
-        set.is_some_and(|set| set.contents().any(|it| it == content))
-    }
 }
 
 impl EditedSet {

@@ -131,9 +131,18 @@ impl Daemon for Twin {
         Ok(())
     }
 
-    /// Always returns false ("not supported"), to simulate a daemon that is too old to patch a record set.
-    async fn patch(&self, _: &ZoneName, _: &RecordKey, _: &SetPatch) -> Result<bool, GatewayError> {
-        Ok(false)
+    async fn patch(
+        &self,
+        zone: &ZoneName,
+        key: &RecordKey,
+        patch: &SetPatch,
+    ) -> Result<(), GatewayError> {
+        let (mut records, tag) = self.records(zone).await?;
+        records.retain(key, |content| !patch.remove.iter().any(|it| it == content));
+        for value in &patch.add {
+            records.add(key, &value.0.content, patch.initial_ttl.unwrap());
+        }
+        self.replace(zone, &records, &tag).await
     }
 
     async fn has_value(
@@ -142,7 +151,8 @@ impl Daemon for Twin {
         key: &RecordKey,
         content: &str,
     ) -> Result<bool, GatewayError> {
-        Ok(self.state().records.has(key, content))
+        let state = self.state();
+        Ok(state.records.sets.get(key).is_some_and(|set| set.contents().any(|it| it == content)))
     }
 
     async fn plan(&self, _: &ZoneName) -> Result<ZonePlans, GatewayError> {

@@ -80,7 +80,6 @@ pub enum PlanCommand {
         all: bool,
     },
     /// Carry out a proposed plan
-    #[command(alias = "apply")]
     Start(Followed),
     /// Pause a plan once any master handovers or hook call in progress have ended
     Pause(Selected),

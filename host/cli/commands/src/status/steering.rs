@@ -4,7 +4,6 @@ use portolan_lines::SiteState;
 use portolan_steering::{SiteView, SteeringEvent, ZoneState, ZoneStatus};
 
 use super::section::{count_by_state, section};
-use crate::follow::{self, Event};
 use crate::table::{or_empty, table, time, word};
 
 /// Counts the sites by state, with a row for each that is not up.
@@ -74,16 +73,9 @@ fn reasons(zone: &ZoneStatus) -> Vec<String> {
 
 /// Formats the latest events of sites and ISP lines for `portolan status`.
 pub(super) fn events(events: &[SteeringEvent]) -> String {
-    let events = events.iter().map(|event| Event {
-        number: event.number,
-        at_ms: event.at_ms,
-        kind: word(&event.kind),
-        text: event.text.clone(),
-    });
-    match follow::lines(&Vec::from_iter(events)) {
-        none if none.is_empty() => none,
-        lines => format!("Last events\n{lines}"),
-    }
+    let lines =
+        events.iter().map(|it| format!("\n{} {:<17} {}", time(it.at_ms), word(&it.kind), it.text));
+    or_empty((!events.is_empty()).then(|| format!("Last events{}", String::from_iter(lines))))
 }
 
 #[cfg(test)]

@@ -249,23 +249,21 @@ fn an_exported_table_has_no_formula() {
 #[test]
 fn table_replaces_all_lines_and_sets_refused_by_the_server_become_problems() {
     let meaning = json!({"id": "dns-no-provider-here-lists-line", "args": {"unknown": "CT-gd"}});
-    refused_sets_become_problems("records: no provider has it", Some(from_value(meaning).unwrap()));
-    refused_sets_become_problems("records: no provider here lists the line CT-gd; see", None);
-}
-
-/// The server refuses an unknown line with `message`.
-fn refused_sets_become_problems(message: &str, meaning: Option<Meaning>) {
-    let meaning = &meaning;
+    let meaning: &Meaning = &from_value(meaning).unwrap();
     let existing = read("name,type,line,value\nold,A,联通,192.0.2.9").sets;
     let options = ImportOptions { replace: true, ..ImportOptions::default() };
     let file = FileImport::read(&zone(), ALIBABA.as_bytes(), &options).unwrap();
     let server = |records: Vec<RecordSpec>| async move {
         if records.iter().any(|it| it.line.as_str() == "CT-gd") {
-            CheckAnswer::Refused(message.to_owned(), meaning.clone(), ())
+            CheckAnswer::Refused(
+                "records: no provider has it".to_owned(),
+                Some(meaning.clone()),
+                (),
+            )
         } else if records[0].rtype.is("MX") {
             CheckAnswer::Refused("records[0].values: no".to_owned(), None, ())
         } else {
-            CheckAnswer::Unchecked
+            CheckAnswer::Accepted { unsupported: [].into(), refused: vec![], attributes: [].into() }
         }
     };
     let checking = pin!(file.check(&existing, server));

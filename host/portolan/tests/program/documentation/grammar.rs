@@ -9,6 +9,8 @@ use portolan::cli::{parse, tree};
 const SINGULAR: [&str; 5] = ["dns", "external-dns", "set-tls", "status", "tls"];
 /// Verbs that commands must not use, because they are synonyms of `list`, `show`, `set` and `delete`.
 const SYNONYMS: &str = "ls get describe view put update edit change remove rm del revoke destroy";
+/// Commands with a second name, `get` or `put`, which users of etcd and Consul type.
+const TWO_NAMES: [&str; 2] = ["kv show", "kv set"];
 
 /// The subcommands that the help shows, each with its full name, such as `dns zone list`.
 fn shown<'a>(command: &'a Command, above: &str) -> Vec<(String, &'a Command)> {
@@ -43,7 +45,10 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
             !name.split('-').any(|word| SYNONYMS.split(' ').any(|it| it == word)),
             "the verbs are list, show, set and delete",
         ),
-        (command.get_visible_aliases().next().is_none(), "a command has one name"),
+        (
+            command.get_all_aliases().next().is_none() || TWO_NAMES.contains(&path),
+            "a command has one name",
+        ),
         (!verbs.contains(&"list") || verbs.contains(&"show"), "what is listed can be shown"),
         (
             verbs.is_empty() || command.get_positionals().next().is_none(),
@@ -67,18 +72,6 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
     broken.map(|(_, rule)| rule).collect()
 }
 
-/// Whether a command line uses a hidden command or an alias.
-pub(crate) fn is_old_spelling(mut command: &Command, words: &[String]) -> bool {
-    for word in words {
-        match command.find_subcommand(word) {
-            Some(below) if below.is_hide_set() || below.get_name() != word => return true,
-            Some(below) => command = below,
-            None => break,
-        }
-    }
-    false
-}
-
 #[test]
 fn every_command_follows_the_grammar() {
     let root = tree();
@@ -96,6 +89,7 @@ fn commands_that_break_the_grammar_are_detected() {
     let name = || Arg::new("name").required(true);
     for (command, rule) in [
         (Command::new("sites"), "singular"),
+        (Command::new("site").alias("place"), "one name"),
         (Command::new("remove-zone"), "the verbs"),
         (Command::new("site").subcommand(Command::new("list")), "can be shown"),
         (Command::new("list").arg(name()), "no parent"),
@@ -106,28 +100,18 @@ fn commands_that_break_the_grammar_are_detected() {
         let broken = broken("dns it", &command);
         assert!(broken.iter().any(|it| it.contains(rule)), "{rule}: {broken:?}");
     }
-    let root = tree();
-    for (line, is_old) in [
-        ("dns sites list", true),
-        ("dns zones", true),
-        ("dns site list", true),
-        ("site list", false),
-    ] {
-        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
-        assert_eq!(is_old_spelling(&root, &words), is_old, "{line}");
-    }
 }
 
 #[test]
 fn global_flags_mean_the_same_anywhere_in_the_line() {
     for line in [
-        "dns site show sh",
+        "site show sh",
         "plugin list",
-        "migrate list a/b",
+        "migration list a/b",
         "migrate a/b 1 --to=0",
-        "dns records export --zone=a.example",
-        "dns webhook list",
-        "cluster automatic a/b off",
+        "dns zone export a.example",
+        "webhook list",
+        "cluster balancing delete a/b",
     ] {
         let words = Vec::from_iter(line.split(' '));
         let meanings = Vec::from_iter((0..=words.len()).map(|place| {

@@ -37,8 +37,7 @@ pub(crate) async fn seal_secrets(
         match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {
             Ok(_) => session.note(&format!("`{header}` is sealed as the site credential {name}")),
             // Storing the secrets as an encrypted credential failed. That happens if the caller's role is limited to
-            // one zone, or the daemons run an earlier release. If all secrets are in the health check's query string,
-            // store them unencrypted and warn.
+            // one zone. If all secrets are in the health check's query string, store them unencrypted and warn.
             Err(error) if secrets.iter().all(|it| it.0.starts_with('?')) => {
                 session.note(&format!(
                     "warning: the query is stored in clear, because it cannot be sealed: {error}"

@@ -30,7 +30,7 @@ enum Format {
 }
 
 impl ExportFlags {
-    pub(in crate::dns) async fn export(
+    pub(super) async fn export(
         self,
         session: &Session,
         zone: &ZoneName,

@@ -76,7 +76,7 @@ pub(in crate::dns) async fn adopt_file(
 }
 
 impl ImportFlags {
-    pub(in crate::dns) async fn import(
+    pub(super) async fn import(
         self,
         session: &Session,
         zone: &ZoneName,
@@ -134,7 +134,7 @@ impl ImportFlags {
         let changes = count(report.diff.changes.len(), "record set");
         session.line(&format!("{changes} changed; see `portolan dns preview {zone}`"))?;
         // Suggest services (records that follow the health of sites) that could replace the imported records. Ignore
-        // errors: the import has succeeded, and an older server lacks this route.
+        // errors: the import has succeeded.
         match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),
             _ => Ok(()),
@@ -182,12 +182,11 @@ async fn check(
     records: Vec<RecordSpec>,
 ) -> CheckAnswer<CallError> {
     match dry_run(session, zone, &RecordsSpec::from(records), true).await {
-        Ok(Some(view)) => CheckAnswer::Accepted {
+        Ok(view) => CheckAnswer::Accepted {
             unsupported: view.unsupported_types,
             attributes: view.attributes,
             refused: Vec::from_iter(view.refused.into_iter().map(|it| (it.key, it.reason))),
         },
-        Ok(None) => CheckAnswer::Unchecked,
         Err(error) => match &error {
             CallError::Refused { message, original, .. } => {
                 let meaning = original.as_ref().and_then(|it| it.meaning()).cloned();

@@ -27,36 +27,26 @@ pub struct SetFlags {
     yes: bool,
 }
 
-impl SetFlags {
-    /// Whether `--allow-empty`, `--dry-run` or `--yes` is given.
-    pub(in crate::dns) fn is_any(&self) -> bool {
-        self.allow_empty || self.dry_run || self.yes
-    }
-}
-
-pub(in crate::dns) async fn set(
+pub(super) async fn set(
     session: &Session,
     zone: &ZoneName,
     file: &Path,
     flags: SetFlags,
 ) -> Result<(), ClientError> {
     let body = as_document(input::json(file)?);
-    if let Some(checked) = dry_run(session, zone, &body, flags.allow_empty).await? {
-        let old = session.fetch(dns::records(zone)).await?;
-        let (old, new) = (by_key(old.records)?, by_key(checked.records)?);
-        let diff = ZoneDiff::between(&old, &new);
-        if flags.dry_run {
-            return show_dry_run(session, zone, &diff);
-        }
-        // Do not ask for confirmation if the new list of records is empty: the user has already confirmed that with
-        // `--allow-empty`.
-        if let Some(warning) = diff.warning(zone).filter(|_| !flags.yes && !new.is_empty()) {
-            confirm(&warning)?;
-        }
-        session.note(&diff.counts.to_string());
-    } else if flags.dry_run {
-        return Err(ClientError::Failed("nothing was checked or changed".to_owned()));
+    let checked = dry_run(session, zone, &body, flags.allow_empty).await?;
+    let old = session.fetch(dns::records(zone)).await?;
+    let (old, new) = (by_key(old.records)?, by_key(checked.records)?);
+    let diff = ZoneDiff::between(&old, &new);
+    if flags.dry_run {
+        return show_dry_run(session, zone, &diff);
     }
+    // Do not ask for confirmation if the new list of records is empty: the user has already confirmed that with
+    // `--allow-empty`.
+    if let Some(warning) = diff.warning(zone).filter(|_| !flags.yes && !new.is_empty()) {
+        confirm(&warning)?;
+    }
+    session.note(&diff.counts.to_string());
     let options = RecordsOptions { allow_empty: flags.allow_empty, dry_run: false };
     let put = dns::put_records(zone, &body, options);
     session.print(&session.api.call(put).await?, |view| {

@@ -64,11 +64,7 @@ impl<D: Daemon> Solver<D> {
             initial_ttl: Some(self.options.ttl),
             ..SetPatch::default()
         };
-        let add = self.editor.patch(zone, &keys, &patch, |records| {
-            for key in &keys {
-                records.add(key, &challenge.content, self.options.ttl);
-            }
-        });
+        let add = self.editor.patch(zone, &keys, &patch);
         let arrived = match within(self.options.timeout, add).await {
             Ok(()) => self.wait_for_provider(zone, challenge).await,
             // The ACME challenge's TXT value is added to several ISP lines in turn. After a failure, the earlier lines
@@ -92,11 +88,7 @@ impl<D: Daemon> Solver<D> {
         let zone = zone_of(&challenge.name, &self.zones)?;
         let keys = self.keys(challenge);
         let patch = SetPatch { remove: vec![challenge.content.clone()], ..SetPatch::default() };
-        let remove = self.editor.patch(zone, &keys, &patch, |records| {
-            for key in &keys {
-                records.retain(key, |content| content != challenge.content);
-            }
-        });
+        let remove = self.editor.patch(zone, &keys, &patch);
         within(self.options.timeout, remove).await
     }
 
