@@ -1,8 +1,8 @@
 mod console;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
-use std::{env, fs};
 
 use fluent_bundle::FluentResource;
 use portolan_types::{Joined as _, message};
@@ -11,11 +11,6 @@ use super::chinese::FILES;
 use super::*;
 
 type Names = BTreeSet<String>;
-
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures");
-/// The name of the fixture file that lists a release's messages: one line for each id, with the arguments that its
-/// translation uses.
-const MESSAGES: &str = "messages.txt";
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_')
@@ -99,44 +94,6 @@ fn each_message_has_a_translation_and_each_translation_a_message() {
     assert!(wrong.is_empty(), "in host/base/translations/zh: {wrong:#?}");
 }
 
-/// Released message ids must stay stable, because programs match on them and the store holds messages from earlier
-/// releases.
-#[test]
-fn a_released_message_keeps_its_id_and_its_arguments() {
-    let (sources, translated) = (in_sources(), BTreeMap::from_iter(translated()));
-    let files = fs::read_dir(FIXTURES).unwrap().map(|it| it.unwrap().path().join(MESSAGES));
-    let released = String::from_iter(files.filter_map(|it| fs::read_to_string(it).ok()));
-    assert!(!released.is_empty(), "no release has {MESSAGES}");
-    let mut wrong = Vec::new();
-    for line in released.lines() {
-        let (id, arguments) = line.split_once(':').unwrap();
-        let arguments = Names::from_iter(arguments.split_whitespace().map(str::to_owned));
-        let Some((names, used)) = sources.get(id).zip(translated.get(id)) else {
-            wrong.push(format!("{id} is gone"));
-            continue;
-        };
-        wrong.extend(arguments.difference(names).map(|it| format!("{id} has lost {it}")));
-        wrong.extend(used.difference(&arguments).map(|it| format!("{id} now needs {it}")));
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
-#[test]
-fn this_release_has_fixtures_of_its_messages() {
-    let release = env!("CARGO_PKG_VERSION");
-    let (folder, is_released) = (Path::new(FIXTURES).join(release), !release.ends_with("-dev"));
-    let file = folder.join(MESSAGES);
-    if env::var_os("PORTOLAN_FIXTURES").is_some() {
-        assert!(is_released && !file.exists(), "a new release needs a new version, without -dev");
-        let lines = BTreeMap::from_iter(translated()).into_iter().map(|(id, used)| {
-            format!("{id}:{}\n", String::from_iter(used.iter().map(|it| format!(" {it}"))))
-        });
-        fs::create_dir_all(folder).unwrap();
-        fs::write(&file, String::from_iter(lines)).unwrap();
-    }
-    assert!(file.exists() || !is_released, "{release} has no {MESSAGES}: run `make fixtures`");
-}
-
 /// Translates a message, with untranslated parts between `<` and `>`.
 fn chinese(message: &Message) -> String {
     translate(message).replace(BEGINS_FOREIGN, "<").replace(ENDS_FOREIGN, ">")
@@ -175,6 +132,19 @@ fn messages_within_messages_are_translated_and_other_texts_stay() {
         (Message::verbatim("192.0.2.1, 192.0.2.2"), "192.0.2.1, 192.0.2.2"),
     ] {
         assert_eq!(chinese(&message), expected);
+    }
+}
+
+#[test]
+fn a_stored_message_whose_id_or_argument_is_gone_shows_its_english() {
+    let stored = [
+        message!("of-an-earlier-release", "the site {code} is down", code = "sh"),
+        message!("record-throttled", "the site {code} is down", code = "sh"),
+    ];
+    for message in stored {
+        for language in [Language::English, Language::Chinese] {
+            assert_eq!(language.say(&message), "the site sh is down");
+        }
     }
 }
 

@@ -28,8 +28,7 @@ pub const SEQUENCE: &str = "sequence";
 /// The message id for translating a single API value, such as the name of a state. All such values share this id, and
 /// the message's argument `word` holds the value.
 pub const WORD: &str = "word";
-/// The argument with which a released message says more. Its translation may not name new arguments, so a translator
-/// appends this one.
+/// An optional argument with a further sentence. No translation names it: a translator appends it.
 pub const ADDENDUM: &str = "addendum";
 /// The argument that [`Message::filled`] adds: a list of placeholders, each followed by its value.
 pub const PLACEHOLDERS: &str = "placeholders";

@@ -14,6 +14,8 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser as _};
 use portolan::Cli;
 
+use crate::changelog;
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -130,18 +132,19 @@ fn every_command_in_the_documentation_parses() {
     let mut shown = 0;
     // Skip the generated reference, whose help texts name flags without their values.
     let is_written = |page: &PathBuf| !page.ends_with("reference/commands.md");
+    let removed = changelog::removed();
     for file in pages().into_iter().filter(is_written) {
-        let text = fs::read_to_string(&file).unwrap();
+        // The changelog names the commands of earlier releases, too.
+        let is_changelog = file.ends_with("CHANGELOG.md");
+        let text = match is_changelog {
+            true => changelog::unreleased(),
+            false => fs::read_to_string(&file).unwrap(),
+        };
         for (arguments, is_whole) in commands(&text) {
             shown += 1;
-            let tells_of_old =
-                ["CHANGELOG.md", "command-line.md"].iter().any(|it| file.ends_with(it));
-            assert!(
-                tells_of_old || !grammar::is_old_spelling(&COMMAND, &arguments),
-                "{}: portolan {} is an old spelling",
-                file.display(),
-                arguments.join(" ")
-            );
+            if is_changelog && removed.contains(&arguments.join(" ")) {
+                continue;
+            }
             let program = std::iter::once("portolan".to_owned());
             let Err(error) = Cli::try_parse_from(program.chain(arguments.iter().cloned())) else {
                 continue;

@@ -8,6 +8,7 @@
     reason = "helpers of tests fail like tests"
 )]
 
+mod changelog;
 mod command;
 mod crates;
 mod documentation;

@@ -1,8 +1,7 @@
-//! Checks backward compatibility with every release: its commands and flags, options and variables, routes and fields,
-//! and WIT.
+//! Checks that a program which follows the manual of the last release keeps working: its commands and flags, options
+//! and variables, routes and fields, and WIT are still there, unless the changelog lists them as removed.
 //!
-//! `tests/fixtures/<version>-<commit>` has the interfaces of each release. `make fixtures` adds the current release.
-//! Existing fixtures never change.
+//! `tests/fixtures/<version>-<commit>` has the interfaces of the last release. `make fixtures` replaces it.
 
 mod api;
 mod commands;
@@ -14,6 +13,8 @@ use std::{env, fs};
 
 use portolan::cli::COMMIT;
 use portolan::config::EXAMPLE;
+
+use crate::changelog;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -27,17 +28,17 @@ fn fixtures() -> PathBuf {
     Path::new(ROOT).join("tests/fixtures")
 }
 
-/// The path and the text of the fixture `name`, for each release that has it.
-fn of_releases(name: &str) -> Vec<(PathBuf, String)> {
-    let releases = fs::read_dir(fixtures()).unwrap();
-    let files = releases.map(|release| release.unwrap().path().join(name));
-    let files: Vec<PathBuf> = files.filter(|file| file.exists()).collect();
-    assert!(!files.is_empty(), "no release has {name}");
-    let with_text = |file: PathBuf| {
-        let text = fs::read_to_string(&file).unwrap();
-        (file, text)
-    };
-    files.into_iter().map(with_text).collect()
+/// The folder with the interfaces of the last release.
+fn snapshot() -> PathBuf {
+    let folders = fs::read_dir(fixtures()).unwrap().map(|it| it.unwrap().path());
+    let snapshots = Vec::from_iter(folders.filter(|it| it.join(COMMANDS).exists()));
+    let [snapshot] = snapshots.try_into().expect("only the last release has a snapshot");
+    snapshot
+}
+
+/// The text of a file of the last release's snapshot.
+fn released(name: &str) -> String {
+    fs::read_to_string(snapshot().join(name)).unwrap()
 }
 
 /// The current OpenAPI description of the API. A test of `portolan-api` compares it with the table of routes.
@@ -60,17 +61,25 @@ fn this_release_has_fixtures_of_its_interfaces() {
         assert!(is_released, "a new release needs a version without -dev");
         let release = fixtures().join(format!("{prefix}{COMMIT}"));
         assert!(!release.exists(), "{} is frozen", release.display());
+        fs::remove_dir_all(snapshot()).unwrap();
         fs::create_dir(&release).unwrap();
         for (name, text) in &files {
             fs::write(release.join(name), text).unwrap();
         }
     }
-    for (name, _) in files {
-        let is_ours = |(file, _): &(PathBuf, String)| {
-            let release = file.parent().and_then(Path::file_name).unwrap();
-            release.to_string_lossy().starts_with(&prefix)
-        };
-        let is_there = of_releases(name).iter().any(is_ours);
-        assert!(is_there || !is_released, "{VERSION} has no {name}: run `make fixtures`");
+    let is_ours = snapshot().file_name().unwrap().to_string_lossy().starts_with(&prefix);
+    assert!(is_ours || !is_released, "{VERSION} has no snapshot: run `make fixtures`");
+}
+
+#[test]
+fn what_the_changelog_lists_as_removed_was_released() {
+    let (commands, wit, routes) = (released(COMMANDS), released(WIT), api::released_facts());
+    let example = released(OPTIONS);
+    for name in changelog::removed() {
+        let was_there = commands.lines().any(|it| commands::is_about(it, &name))
+            || routes.iter().any(|it| api::is_about(it, &name))
+            || wit.lines().any(|it| changelog::is_within(it, &name))
+            || options::options(&example).iter().any(|(path, _)| *path == name);
+        assert!(was_there, "the last release has no `{name}`");
     }
 }

@@ -5,11 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{OPENAPI, ROOT, description, of_releases};
-
-/// The name of the file that lists the API routes of a release that has no OpenAPI document, one `METHOD PATH` per
-/// line.
-const ROUTES: &str = "routes.txt";
+use super::{OPENAPI, description, released};
+use crate::changelog::{is_within, removed, unreleased};
 
 #[derive(Default)]
 struct Facts {
@@ -133,14 +130,7 @@ impl Facts {
         let demanded = self.demanded.difference(&old.demanded);
         let demanded = demanded.filter(|(at, _)| old.offered.contains(at));
         let demanded = demanded.map(|(at, part)| format!("{at} needs {part}"));
-        old.offered
-            .difference(&self.offered)
-            // Ignore the missing fields `Ok` and `Err` of `running_state`. The API still sends them, but describes
-            // `running_state` as a free-form object, because client generators cannot tell its two forms apart.
-            .filter(|it| !it.ends_with(".running_state.Ok") && !it.ends_with(".running_state.Err"))
-            .cloned()
-            .chain(demanded)
-            .collect()
+        old.offered.difference(&self.offered).cloned().chain(demanded).collect()
     }
 }
 
@@ -148,20 +138,25 @@ fn parsed(text: &str) -> Facts {
     Facts::of(&serde_json::from_str(text).unwrap())
 }
 
+pub(super) fn released_facts() -> BTreeSet<String> {
+    parsed(&released(OPENAPI)).offered
+}
+
+/// Whether a fact describes the route with this path or one below it, or a field with this name.
+pub(super) fn is_about(fact: &str, name: &str) -> bool {
+    match name.starts_with('/') {
+        true => fact.split_once(' ').is_some_and(|(_, path)| is_within(path, name)),
+        // Only a name with an underscore is taken for a field, because commands are named by plain words.
+        false => name.contains('_') && fact.split('.').skip(1).any(|it| is_within(it, name)),
+    }
+}
+
 #[test]
-fn the_routes_and_fields_of_every_release_are_there() {
-    let today = parsed(&description());
-    for (file, text) in of_releases(OPENAPI) {
-        let broken = today.broken(&parsed(&text));
-        assert!(broken.is_empty(), "{}: {broken:#?}", file.display());
-    }
-    for (file, text) in of_releases(ROUTES) {
-        for line in text.lines() {
-            let (method, path) = line.split_once(' ').unwrap();
-            let is_there = today.offered.contains(&route(method, path));
-            assert!(is_there, "{}: {line}", file.display());
-        }
-    }
+fn the_routes_and_fields_of_the_last_release_are_there() {
+    let (today, removed) = (parsed(&description()), removed());
+    let mut broken = today.broken(&parsed(&released(OPENAPI)));
+    broken.retain(|fact| !removed.iter().any(|name| is_about(fact, name)));
+    assert_eq!(broken, [""; 0]);
 }
 
 #[test]
@@ -196,21 +191,12 @@ fn operations(document: &str) -> BTreeMap<String, String> {
     operations
 }
 
-fn upgrade_notes() -> String {
-    std::fs::read_to_string(format!("{ROOT}/docs/upgrade.md")).unwrap()
-}
-
 #[test]
-fn an_operation_id_keeps_its_route() {
-    let (today, notes) = (operations(&description()), upgrade_notes());
-    for (file, text) in of_releases(OPENAPI) {
-        for (id, route) in operations(&text) {
-            let has_moved_in_0_2 =
-                route.contains("/dns/webhooks") && file.to_string_lossy().contains("/0.1.0-");
-            match has_moved_in_0_2 {
-                true => assert!(notes.contains(&format!("`{id}`")), "Upgrade does not name {id}"),
-                false => assert_eq!(today.get(&id), Some(&route), "{id} of {}", file.display()),
-            }
+fn a_route_keeps_its_operation_id() {
+    let (today, removed) = (operations(&description()), removed());
+    for (id, route) in operations(&released(OPENAPI)) {
+        if !removed.iter().any(|name| is_about(&route, name)) {
+            assert_eq!(today.get(&id), Some(&route), "{id}");
         }
     }
 }
@@ -224,19 +210,16 @@ fn values(schema: &Value) -> BTreeSet<&str> {
 }
 
 #[test]
-fn a_closed_enum_of_an_answer_has_not_grown_unless_the_upgrade_notes_say_so() {
-    let (today, notes) = (serde_json::from_str::<Value>(&description()).unwrap(), upgrade_notes());
-    for (file, text) in of_releases(OPENAPI) {
-        let old: Value = serde_json::from_str(&text).unwrap();
-        for (name, schema) in fields(&old["components"]["schemas"]) {
-            let is_closed = !values(schema).is_empty()
-                && !name.ends_with("Input")
-                && schema["x-extensible-enum"].is_null();
-            let has_grown =
-                !values(&today["components"]["schemas"][name]).is_subset(&values(schema));
-            let is_told = notes.contains(&format!("`{name}`"));
-            assert!(!is_closed || !has_grown || is_told, "{name} of {}", file.display());
-        }
+fn a_closed_enum_of_an_answer_has_not_grown_unless_the_changelog_says_so() {
+    let (today, notes) = (serde_json::from_str::<Value>(&description()).unwrap(), unreleased());
+    let old: Value = serde_json::from_str(&released(OPENAPI)).unwrap();
+    for (name, schema) in fields(&old["components"]["schemas"]) {
+        let is_closed = !values(schema).is_empty()
+            && !name.ends_with("Input")
+            && schema["x-extensible-enum"].is_null();
+        let has_grown = !values(&today["components"]["schemas"][name]).is_subset(&values(schema));
+        let is_told = notes.contains(&format!("`{name}`"));
+        assert!(!is_closed || !has_grown || is_told, "{name}");
     }
     for name in ["PluginKind", "TroubleKind", "ClusterEventKind"] {
         assert!(today["components"]["schemas"][name]["enum"].is_null(), "{name} is closed");

@@ -6,24 +6,23 @@ use std::collections::BTreeSet;
 use clap::{Arg, ArgAction, Command};
 use portolan::cli::tree;
 
-use super::{COMMANDS, of_releases};
+use super::{COMMANDS, released};
+use crate::changelog::{is_within, removed};
 
 const REQUIRED: &str = " is required";
-/// Commands that only the program itself runs.
-const INTERNAL: [&str; 2] = ["supervise", "compiler"];
 
 pub(crate) fn of_today() -> BTreeSet<String> {
     facts("portolan", &tree())
 }
 
-/// Describes each argument of a command and its subcommands, including hidden ones, as lines to compare between
-/// releases.
+/// Describes each argument of a command and its subcommands, as lines to compare between releases. Hidden ones are
+/// internal, and are left out.
 fn facts(path: &str, command: &Command) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (place, argument) in (1..).zip(command.get_positionals()) {
         all.extend(of_argument(&format!("{path} <{place}>"), argument));
     }
-    for flag in command.get_arguments() {
+    for flag in command.get_arguments().filter(|it| !it.is_hide_set()) {
         let long = flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
         let short =
             flag.get_short().into_iter().chain(flag.get_all_short_aliases().unwrap_or_default());
@@ -33,7 +32,7 @@ fn facts(path: &str, command: &Command) -> BTreeSet<String> {
             all.extend(of_argument(&format!("{path} {name}"), flag));
         }
     }
-    for below in command.get_subcommands().filter(|it| !INTERNAL.contains(&it.get_name())) {
+    for below in command.get_subcommands().filter(|it| !it.is_hide_set()) {
         for name in [below.get_name()].into_iter().chain(below.get_all_aliases()) {
             let path = format!("{path} {name}");
             all.extend(facts(&path, below));
@@ -88,13 +87,18 @@ fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
     gone.chain(demanded).cloned().collect()
 }
 
+/// Whether a line describes this command or flag, which is named without `portolan`.
+pub(super) fn is_about(fact: &str, name: &str) -> bool {
+    is_within(fact, &format!("portolan {name}"))
+}
+
 #[test]
-fn the_commands_and_flags_of_every_release_are_accepted() {
-    let today = of_today();
-    for (file, text) in of_releases(COMMANDS) {
-        let broken = broken(&text.lines().map(str::to_owned).collect(), &today);
-        assert!(broken.is_empty(), "{}: {broken:#?}", file.display());
-    }
+fn the_commands_and_flags_of_the_last_release_are_accepted() {
+    let (today, removed) = (of_today(), removed());
+    let is_removed = |fact: &String| removed.iter().any(|name| is_about(fact, name));
+    let kept = released(COMMANDS).lines().map(str::to_owned).filter(|it| !is_removed(it)).collect();
+    assert_eq!(broken(&kept, &today), [""; 0]);
+    assert_eq!(today.into_iter().find(is_removed), None, "it is listed as removed");
 }
 
 #[test]

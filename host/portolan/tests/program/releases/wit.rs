@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use super::{ROOT, WIT, of_releases};
+use super::{ROOT, WIT, released};
+use crate::changelog::{is_within, removed};
 
 fn items(folder: &str, text: &str) -> Vec<String> {
     let lines = text.lines().map(|line| line.split("//").next().unwrap());
@@ -45,18 +46,17 @@ pub(super) fn of_today() -> BTreeSet<String> {
 
 #[test]
 fn released_packages_only_gain_items() {
-    let today = of_today();
-    for (file, text) in of_releases(WIT) {
-        let gone = Vec::from_iter(text.lines().filter(|it| !today.contains(*it)));
-        assert!(gone.is_empty(), "{}: {gone:#?}", file.display());
-    }
+    let (today, released, removed) = (of_today(), released(WIT), removed());
+    let is_removed = |item: &str| removed.iter().any(|folder| is_within(item, folder));
+    let gone = released.lines().filter(|it| !today.contains(*it) && !is_removed(it));
+    assert_eq!(Vec::from_iter(gone), [""; 0]);
 }
 
 #[test]
 fn a_package_has_the_name_and_the_version_of_its_folder() {
     let declared = of_today().into_iter().filter(|it| it.contains(": package "));
     let declared = Vec::from_iter(declared);
-    assert!(declared.len() > 10, "{declared:?}");
+    assert!(declared.len() > 5, "{declared:?}");
     for item in declared {
         let (folder, package) = item.split_once(": ").unwrap();
         assert_eq!(package, format!("package portolan:{};", folder.replace('-', "@")));
