@@ -1,7 +1,7 @@
 //! Reads the passphrase of an exported key from places that other users of the machine cannot see.
 
-use std::io::{Write as _, stderr};
-use std::path::PathBuf;
+use std::io::{self, Write as _, stderr};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
@@ -21,7 +21,7 @@ pub(crate) struct PassphraseSource {
 impl PassphraseSource {
     /// The passphrase of an existing key.
     pub(crate) fn read(&self) -> anyhow::Result<SecretText> {
-        if let Some(passphrase) = self.in_file()? {
+        if let Some(passphrase) = self.in_file(SecretText::read_existing)? {
             return Ok(passphrase);
         }
         let typed = ask("Passphrase of the exported key: ")?;
@@ -30,7 +30,7 @@ impl PassphraseSource {
 
     /// Gets a new passphrase from the passphrase file, or else asks the user to type it twice.
     pub(crate) fn choose(&self) -> anyhow::Result<Zeroizing<String>> {
-        if let Some(passphrase) = self.in_file()? {
+        if let Some(passphrase) = self.in_file(SecretText::read)? {
             ensure!(!passphrase.expose().is_empty(), "the passphrase is empty");
             if passphrase.is_padded() {
                 print_error(
@@ -47,11 +47,11 @@ impl PassphraseSource {
         Ok(passphrase)
     }
 
-    fn in_file(&self) -> anyhow::Result<Option<SecretText>> {
+    fn in_file(&self, read: fn(&Path) -> io::Result<SecretText>) -> anyhow::Result<Option<SecretText>> {
         let Some(file) = &self.passphrase_file else {
             return Ok(None);
         };
-        let passphrase = SecretText::read(file)
+        let passphrase = read(file)
             .with_context(|| format!("cannot read the passphrase in {}", file.display()))?;
         // Accept a passphrase file that contains only a byte order mark: an existing key export may have been encrypted
         // with that mark as its passphrase.

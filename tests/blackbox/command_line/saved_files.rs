@@ -36,8 +36,9 @@ async fn zone_files_are_read_in_any_encoding_or_refused_with_the_cause() {
         import(bytes).await.done();
         scene.answers(name, "A", &["192.0.2.7"]).await;
     }
-    let said = import(b"$TTL 60\na TXT \"caf\xe9\"\n").await.failed(2);
-    assert!(said.contains("saved.zone: line 2 is neither"), "{said}");
+    let said = import(b"$TTL 60\na TXT \"caf\xe9\"\n").await;
+    assert!(said.stdout.contains("line 2: is neither UTF-8"), "{}", said.stdout);
+    assert!(said.failed(1).contains("nothing was changed"));
     let gbk_table = b"\xd6\xf7\xbb\xfa\xbc\xc7\xc2\xbc\tTTL\r\nwww\t600\r\n";
     let said = import(gbk_table).await.failed(1);
     assert!(said.contains("a table, not a zone file"), "{said}");

@@ -159,8 +159,8 @@ fn too_many_values(mut path: Vec<String>) -> ApiError {
 }
 
 fn as_utf8(received: Bytes) -> Bytes {
-    // Fast path: nearly all bodies are UTF-8 JSON that begins with ASCII, and need no conversion or copy.
-    if !matches!(*received, [0 | 0x80..=0xff, ..] | [_, 0, ..]) {
+    // A body that begins with ASCII has no byte order mark, and needs no conversion or copy.
+    if received.first().is_none_or(u8::is_ascii) {
         return received;
     }
     // A body that cannot be decoded is left unchanged, so that the JSON parser reports the position of the error.

@@ -6,7 +6,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::{fmt, mem};
 
-use portolan_types::text::{Kind, decode};
 use serde::Serialize;
 
 use crate::StateFormat;
@@ -175,7 +174,7 @@ fn read_text(path: &Path, room: &mut usize) -> io::Result<String> {
         let limit = MAX_BYTES >> 20;
         io::Error::other(format!("all files together may have {limit} MiB"))
     })?;
-    decode(bytes, Kind::Configuration)
+    crate::text::decode(bytes, StateFormat::of_name(path))
 }
 
 /// The depth within the desired state, such as a section or a zone, at which the contents of two state files are being

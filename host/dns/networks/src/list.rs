@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use portolan_dns::LineCode;
+use portolan_types::text::UNDECODED;
 use portolan_types::{Message, message};
 
 use crate::error::quoted;
@@ -140,6 +141,9 @@ fn words(row: &str) -> Vec<&str> {
 }
 
 fn entries(row: &[&str], of_file: Option<&LineCode>) -> Result<Vec<ListEntry>, Message> {
+    if row.iter().any(|word| word.contains(UNDECODED)) {
+        return Err(not_decoded());
+    }
     let (line, networks) = match (row, of_file) {
         (all, Some(line)) if all.iter().all(|it| network(it).is_some()) => (line.clone(), all),
         ([only], Some(_)) => return Err(no_network(only)),
@@ -190,6 +194,11 @@ fn network(word: &str) -> Option<IpNet> {
     word.parse().ok().or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
+/// The reason for refusing a row with bytes that could not be decoded.
+pub(crate) fn not_decoded() -> Message {
+    message!("networks-row-not-decoded", "it is neither UTF-8 nor UTF-16; save the file as UTF-8")
+}
+
 fn no_network(word: &str) -> Message {
     message!(
         "networks-not-network",
@@ -236,6 +245,7 @@ mod tests {
         let cases = [
             ("CT", None, "line 1: write `<line code> <network>`"),
             ("\n\nCT 1.2.3", None, "line 3: `1.2.3` is not a network"),
+            ("CT ::/0 # \u{fffd}\n\u{fffd} ::/1", None, "line 2: it is neither UTF-8"),
             ("CT 1.2.3.4/33", None, "line 1: `1.2.3.4/33` is not a network"),
             ("CT 10.1.2.3/8", None, "write `10.0.0.0/8`"),
             ("CT 10.0.0.0/8 x\nCU", None, "(2 lines are wrong)"),

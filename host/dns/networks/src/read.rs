@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use portolan_dns::LineCode;
 use portolan_types::message;
-use portolan_types::text::{Kind, decode};
+use portolan_types::text::{Kind, UNDECODED, decode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::unpack;
 use crate::error::NetworksError;
-use crate::list::{LineList, overlong_row};
+use crate::list::{LineList, not_decoded, overlong_row};
 use crate::networks::Networks;
 use crate::packed::{PackedNetworks, SIGNATURE};
 use crate::{delegated, ip2region, mmdb};
@@ -107,6 +107,12 @@ impl ReadOptions {
             None => (LineFormat::List, text),
         };
         self.begin(format, networks)?;
+        if format != LineFormat::List
+            && text.contains(UNDECODED)
+            && let Some((number, _)) = rows(&text).find(|(_, row)| row.contains(UNDECODED))
+        {
+            return Err(NetworksError::in_row(number, &not_decoded()));
+        }
         match format {
             LineFormat::Ip2region => ip2region::read(&text, networks),
             LineFormat::Delegated => delegated::read(&text, networks),

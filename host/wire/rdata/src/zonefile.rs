@@ -342,6 +342,7 @@ impl Reader {
 
     fn content(&mut self, rtype: &str, words: &[&str]) -> Result<String, String> {
         let text = words.join(" ");
+        refuse_undecoded(&text)?;
         if types::is_made_by_servers(rtype) {
             // If nothing else sets a TTL, BIND uses the last number of the SOA.
             if let ("SOA", [_, _, _, _, _, _, minimum]) = (rtype, words) {
@@ -359,6 +360,7 @@ impl Reader {
 
     /// A name as the file writes it, absolute and without the trailing dot.
     fn absolute(&self, written: &str) -> Result<String, String> {
+        refuse_undecoded(written)?;
         let whole = match written {
             _ if ends_in_dot(written) => written.to_owned(),
             _ if self.origin_is_lost => {
@@ -378,6 +380,14 @@ impl Reader {
         }
         let wire = name::encode(&whole).and_then(|wire| name::text(&wire));
         wire.ok_or_else(|| format!("`{written}` is not a name"))
+    }
+}
+
+/// Refuses the character that a decoder puts in place of bytes that it cannot decode. Only comments may have it.
+fn refuse_undecoded(text: &str) -> Result<(), String> {
+    match text.contains(char::REPLACEMENT_CHARACTER) {
+        true => Err("is neither UTF-8 nor UTF-16; save the file as UTF-8".to_owned()),
+        false => Ok(()),
     }
 }
 

@@ -1,15 +1,16 @@
 //! The kinds of text, and what is particular to each.
 
-/// The kind of a text file. It determines the size limit, and where bytes that are not Unicode are tolerated.
+/// The kind of a text file. It determines the size limit, and who refuses bytes that cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A configuration file in TOML, up to 1 MiB. Its comments may be in any encoding.
+    /// A configuration file, up to 1 MiB. [`decode_with_comments`](crate::text::decode_with_comments) tolerates
+    /// comments in any encoding.
     Configuration,
-    /// A zone file, up to 64 MiB. Comments may be in any encoding.
+    /// A zone file, up to 64 MiB. Its parser refuses values with [`UNDECODED`](crate::text::UNDECODED).
     Zone,
-    /// A table from a spreadsheet, up to 64 MiB. It is read as GBK if it is not Unicode.
+    /// A table from a spreadsheet, up to 64 MiB. It may be in GBK. Its parser refuses values as that of a zone does.
     Table,
-    /// A file that maps IP networks to ISP lines, up to 64 MiB. Comments may be in any encoding, and the rest in GBK.
+    /// A file that maps IP networks to ISP lines, up to 64 MiB. Its parser refuses values as that of a zone does.
     Lines,
     /// A JSON document, up to 64 MiB.
     Json,

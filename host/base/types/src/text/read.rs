@@ -4,8 +4,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
+use zeroize::Zeroizing;
+
 use crate::text::Kind;
-use crate::text::encoding::{BOM, refuse_nul, to_unicode};
+use crate::text::encoding::{BOM, UNDECODED, line_with, of_table, refuse_nul, refuse_undecoded};
 
 /// Reads a file as [`decode`] does.
 ///
@@ -53,8 +56,38 @@ pub fn read_at_most(stream: impl Read, limit: u64, name: &str) -> io::Result<Vec
 /// # Errors
 /// [`ErrorKind::InvalidData`], with the first line that is not text.
 pub fn decode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
-    let mut text = to_unicode(bytes, kind)?;
-    refuse_nul(&text)?;
+    match kind {
+        Kind::Table => decode_as(of_table(&bytes), bytes, |_| None),
+        Kind::Zone | Kind::Lines | Kind::Key => decode_as(UTF_8, bytes, |_| None),
+        Kind::Configuration | Kind::Json | Kind::JsonLines | Kind::Secret => {
+            decode_as(UTF_8, bytes, |text| line_with(text, UNDECODED))
+        }
+    }
+}
+
+/// Like [`decode`], for a format with comments. If some bytes cannot be decoded, `undecoded_value` gets the text, and
+/// returns the first line with [`UNDECODED`] outside a comment.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_with_comments(
+    bytes: Vec<u8>,
+    undecoded_value: impl FnOnce(&str) -> Option<usize>,
+) -> io::Result<String> {
+    decode_as(UTF_8, bytes, undecoded_value)
+}
+
+/// A byte order mark overrides `encoding`.
+fn decode_as(
+    encoding: &'static Encoding,
+    bytes: Vec<u8>,
+    undecoded_value: impl FnOnce(&str) -> Option<usize>,
+) -> io::Result<String> {
+    let (mut text, is_damaged) = {
+        let bytes = Zeroizing::new(bytes);
+        let (text, _, is_damaged) = encoding.decode(&bytes);
+        (text.into_owned(), is_damaged)
+    };
     if text.contains('\r') {
         text = text.replace("\r\n", "\n").replace('\r', "\n");
     }
@@ -65,5 +98,9 @@ pub fn decode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
     }
     // Windows' `copy` appends Ctrl-Z when it concatenates files.
     text.truncate(text.trim_end_matches('\u{1a}').len());
+    refuse_nul(&text)?;
+    if is_damaged {
+        refuse_undecoded(undecoded_value(&text))?;
+    }
     Ok(text)
 }

@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::UTF_8;
 use zeroize::Zeroizing;
 
-use crate::text::encoding::{BOM, refuse_nul, to_unicode};
+use crate::text::encoding::{BOM, UNDECODED, line_with, refuse_nul, refuse_undecoded};
 use crate::text::{Kind, read_bytes};
 
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
@@ -32,18 +33,25 @@ impl SecretText {
     /// # Errors
     /// If the stream cannot be read, is too long or is not text.
     pub fn read_from(stream: impl Read) -> io::Result<Self> {
-        let bytes = read_bytes(stream, Kind::Secret)?;
-        let verbatim = str::from_utf8(&bytes).ok();
-        let verbatim = verbatim.map(|text| Zeroizing::new(text.to_owned()));
-        let text = match (to_unicode(bytes, Kind::Secret), &verbatim) {
-            (Ok(text), _) => Zeroizing::new(text),
-            // Decoding guessed UTF-16 from the first bytes and failed. The content is valid UTF-8, so use it as it is.
-            (Err(_), Some(verbatim)) => verbatim.clone(),
-            (Err(error), None) => return Err(error),
-        };
-        if verbatim.is_none() {
-            refuse_nul(&text)?;
-        }
+        let secret = Self::decode(stream)?;
+        refuse_nul(&secret.text)?;
+        Ok(secret)
+    }
+
+    /// Reads a file with the passphrase of existing data, which may have been encrypted with NUL characters in it.
+    ///
+    /// # Errors
+    /// If the file cannot be read, is too large or cannot be decoded.
+    pub fn read_existing(path: &Path) -> io::Result<Self> {
+        Self::decode(File::open(path)?)
+    }
+
+    fn decode(stream: impl Read) -> io::Result<Self> {
+        let bytes = Zeroizing::new(read_bytes(stream, Kind::Secret)?);
+        let (text, _, is_damaged) = UTF_8.decode(&bytes);
+        let text = Zeroizing::new(text.into_owned());
+        refuse_undecoded(line_with(&text, UNDECODED).filter(|_| is_damaged))?;
+        let verbatim = str::from_utf8(&bytes).ok().map(|text| Zeroizing::new(text.to_owned()));
         Ok(Self { text, verbatim })
     }
 

@@ -11,7 +11,6 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use portolan_api_types::client::TokenSource;
-use portolan_types::text::Kind;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
@@ -61,7 +60,7 @@ impl Contexts {
             return Ok(Self::default());
         };
         let text =
-            portolan_types::text::read(&file, Kind::Configuration).map_err(unreadable(&file))?;
+            portolan_state_files::read_toml(&file).map_err(unreadable(&file))?;
         let mut contexts = Self::parse(&text)
             .map_err(|reason| ClientError::Usage(format!("{}:{reason}", file.display())))?;
         contexts.directory = file.parent().map(Path::to_owned).unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use portolan_dns::RecordType;
 use portolan_rdata::narrow;
+use portolan_types::text::UNDECODED;
 use portolan_types::{Message, message};
 
 use crate::tables::Cell;
@@ -30,15 +31,17 @@ pub(super) fn unguarded(text: &str) -> &str {
     guarded.or_else(as_formula).unwrap_or(text)
 }
 
+/// Refuses a cell with bytes that could not be decoded.
+pub(super) fn check_decoded(text: &str) -> Result<(), Message> {
+    (!text.contains(UNDECODED)).ok_or_else(|| message!(
+            "import-character-neither-utf-nor-gbk",
+            "has a character that is neither UTF-8 nor GBK"
+        ))
+}
+
 /// Refuses a name or a value that a spreadsheet has probably converted: `1.10` becomes 1.1, and `1-2` a date.
 pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
     let text = cell.text.as_str();
-    if text.contains(char::REPLACEMENT_CHARACTER) {
-        return Err(message!(
-            "import-character-neither-utf-nor-gbk",
-            "has a character that is neither UTF-8 nor GBK"
-        ));
-    }
     // A spreadsheet stores dates as numbers (days since 1900), and keeps only 15 digits. So trust a numeric cell only
     // if it is unlikely to be a date and has at most 15 digits.
     let is_exact = matches!(text.parse::<u64>(), Ok(..30_000 | 60_000..1_000_000_000_000_000));

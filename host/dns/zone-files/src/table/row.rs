@@ -76,6 +76,9 @@ impl RowReader<'_> {
             );
             return Err(self.place.note_in(&column_letters(self.row.cells.len() - 1), reason));
         }
+        for column in [Column::Name, Column::Value, Column::Line, Column::SetId, Column::Remark] {
+            self.within(column, cells::check_decoded(self.text(column)))?;
+        }
         let name = self.name()?;
         // Add a note to the report if the name ends in the zone's name. The import takes `www.example.com` as an
         // absolute name, while the vendor would read it as `www.example.com.example.com`.

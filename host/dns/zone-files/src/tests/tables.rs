@@ -66,12 +66,11 @@ www\tA\t默认\t192.0.2.2\t0\t-\t600\t\t暂停\t2024-01-02 03:04:05
 www\tA\t广东电信\t192.0.2.3\t0\t-\t10 分钟\t\t正常\t2024-01-02 03:04:05
 @\tMX\t默认\tmx.example.net.\t5\t0\t3,600\t\t正常\t2024-01-02 03:04:05
 商店\tTXT\t默认\t\"v=1 中\"\t0\t-\t600\t\t正常\t2024-01-02 03:04:05";
-    let files: [Vec<u8>; 10] = [
+    let files: [Vec<u8>; 9] = [
         GBK.encode(&ALIBABA.replace('\n', "\r\n")).0.into_owned(),
         format!("\u{feff}{}", ALIBABA.replace(',', ";").replace("600;", "600,0;")).into(),
         utf16(&format!("\u{feff}{}", ALIBABA.replace(',', "\t")), u16::to_le_bytes),
-        utf16(ALIBABA, u16::to_le_bytes),
-        utf16(ALIBABA, u16::to_be_bytes),
+        utf16(&format!("\u{feff}{ALIBABA}"), u16::to_be_bytes),
         format!("解析记录,,,\n导出时间,2024-01-02\n,,\n{ALIBABA}\n共 7 条\n").into(),
         String::from_iter(ALIBABA.lines().map(reversed)).into(),
         xlsx(&[("example.com", ALIBABA)]),
@@ -82,6 +81,27 @@ www\tA\t广东电信\t192.0.2.3\t0\t-\t10 分钟\t\t正常\t2024-01-02 03:04:05
         let CheckedImport { sets, report } = read(file);
         assert_eq!(report.problems, [], "file {index}");
         assert_eq!(listed(&sets), RECORDS, "file {index}");
+    }
+}
+
+#[test]
+fn a_value_that_cannot_be_decoded_is_a_problem_of_its_line() {
+    let files: [(&[u8], &str); 8] = [
+        (b"ok 60 A 192.0.2.1 ; caf\xe9\na 60 TXT \"; caf\xe9\"", "line 2"),
+        (b"ok 60 A 192.0.2.1\ncaf\xe9 60 A 192.0.2.2", "line 2"),
+        (b"ok 60 A 192.0.2.1\n$GENERATE 1-1 a$ 60 TXT \xe9", "line 2"),
+        (b"ok 60 A 192.0.2.1\n$ORIGIN \xe9.\na.example.com. 60 CNAME b", "line 2"),
+        (b"ok 60 A 192.0.2.1\na 60 A 192.0.2.2 ; caf\xe9 cf_tags=cf-proxied:true", "line 2"),
+        (b"name,type,value\nok,A,192.0.2.1\na,TXT,caf\xe9\n", "row 3"),
+        (b"name,type,value,remark\nok,A,192.0.2.1,\na,TXT,b,caf\xe9\n", "row 3"),
+        (b"name,type,value\nok,A,192.0.2.1\na,TXT,Gr\xfcnde und M\xfcller\n", "row 3"),
+    ];
+    for (file, place) in files {
+        let CheckedImport { sets, report } = read(file);
+        let names = Vec::from_iter(sets.keys().map(|key| key.name.as_str()));
+        assert_eq!(names, ["ok.example.com"], "{:?}", listed(&sets));
+        let problem = report.problems[0].to_string();
+        assert!(problem.starts_with(place) && problem.contains("neither UTF-8"), "{problem}");
     }
 }
 

@@ -7,6 +7,7 @@ use portolan_dns::{
 };
 use portolan_rdata::zonefile::{Entry, Record, entries_including};
 use portolan_rdata::{is_made_by_servers, plain_spaces};
+use portolan_types::text::UNDECODED;
 use portolan_types::{Message, message};
 
 use super::marks::{HEADER, Marks, NOT_DESIRED, commented_record, resembles_marks};
@@ -232,6 +233,12 @@ impl Reader<'_> {
             adopt: marks.adopt,
             attributes: vendors::attributes_of_cloudflare(comment, self.is_of_cloudflare)?,
         };
+        // These can come from a comment, whose bytes the parser has not checked.
+        let attributes = set.attributes.to_string();
+        let of_comment = [key.line.as_str(), key.set_id.as_str(), &record.content, &attributes];
+        if of_comment.iter().any(|it| it.contains(UNDECODED)) {
+            return Err(message!("text-neither-utf-nor-utf", "is neither UTF-8 nor UTF-16"));
+        }
         if !self.file.is_complete && !key.name.is_plain() {
             self.note_once(
                 line,

@@ -66,7 +66,7 @@ impl Login {
         }
         let session = connect(Group { token: None, ..group })?;
         let proof = match &self.identity_token_file {
-            Some(file) => SignIn::IdentityToken(input::text(file, Kind::Configuration)?.into()),
+            Some(file) => SignIn::IdentityToken(input::text(file, Kind::Secret)?.into()),
             None => browser::authorize(&session, &self.redirect_host, self.port).await?,
         };
         let created = session.fetch(access::sign_in(&proof)).await?;
