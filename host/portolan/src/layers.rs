@@ -124,8 +124,7 @@ struct Layers {
 impl Layers {
     fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let read = |source| ConfigError::Read { path: path.to_owned(), source };
-        let text = portolan_state_files::read_toml(path)
-            .map_err(read)?;
+        let text = portolan_state_files::read_toml(path).map_err(read)?;
         let wrong = |error: toml::de::Error| {
             let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
             let reason = in_plain_words(error.message());

@@ -47,7 +47,10 @@ impl PassphraseSource {
         Ok(passphrase)
     }
 
-    fn in_file(&self, read: fn(&Path) -> io::Result<SecretText>) -> anyhow::Result<Option<SecretText>> {
+    fn in_file(
+        &self,
+        read: fn(&Path) -> io::Result<SecretText>,
+    ) -> anyhow::Result<Option<SecretText>> {
         let Some(file) = &self.passphrase_file else {
             return Ok(None);
         };

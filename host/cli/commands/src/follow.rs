@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
 use portolan_api_types::client::{Reply, read};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::sse::Messages;
 use crate::terminal::{for_display, one_line};
-use crate::{ClientError, Session};
+use crate::{ClientError, Session, sse};
 
 /// The pause before the next attempt to reconnect.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -91,15 +91,11 @@ impl<T: StreamItem> Follower<'_, T> {
     async fn listen(&mut self, path: &str) -> Result<(), ClientError> {
         let api = &self.session.api;
         let last = self.last.as_ref().map(T::id);
-        let mut stream = api.listen(path, last.as_deref()).await?;
+        let mut events = sse::events(api.listen(path, last.as_deref()).await?, SILENCE);
         (self.connected, self.loss_is_reported) = (true, false);
-        let mut messages = Messages::default();
-        while let Ok(piece) = timeout(SILENCE, stream.next_piece()).await {
-            let Some(piece) = piece? else {
-                break;
-            };
-            for message in messages.feed(&piece) {
-                self.print(read_event(&message.data)?)?;
+        while let Some(event) = events.try_next().await? {
+            if let Some(data) = event.data {
+                self.print(read_event(&data)?)?;
             }
         }
         Ok(())

@@ -22,6 +22,7 @@ mod clusters;
 mod command;
 pub mod demo;
 mod dns;
+mod duration;
 mod follow;
 mod gateways;
 mod group;

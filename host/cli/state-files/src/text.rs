@@ -44,7 +44,9 @@ fn first_undecoded(node: &Node) -> Option<usize> {
             });
             each.min()
         }
-        Content::Plain(_) | Content::Typed(_) => node.text()?.contains(UNDECODED).then_some(node.line),
+        Content::Plain(_) | Content::Typed(_) => {
+            node.text()?.contains(UNDECODED).then_some(node.line)
+        }
     }
 }
 

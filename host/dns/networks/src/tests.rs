@@ -290,9 +290,11 @@ proptest! {
 
 #[test]
 fn a_row_that_cannot_be_decoded_is_refused_and_a_comment_is_not() {
-    let good = [b"# \xb1\xb8\n", "1.0.1.0|1.0.3.255|中国|福建省|福州市|电信|CN\n".as_bytes()].concat();
+    let good =
+        [b"# \xb1\xb8\n", "1.0.1.0|1.0.3.255|中国|福建省|福州市|电信|CN\n".as_bytes()].concat();
     assert!(ReadOptions::default().read(good.clone()).is_ok());
-    let gbk = [&good[..], b"1.0.8.0|1.0.15.255|\xd6\xd0\xb9\xfa|0|0|\xb5\xe7\xd0\xc5|CN\n"].concat();
+    let gbk =
+        [&good[..], b"1.0.8.0|1.0.15.255|\xd6\xd0\xb9\xfa|0|0|\xb5\xe7\xd0\xc5|CN\n"].concat();
     let error = ReadOptions::default().read(gbk).err().unwrap().to_string();
     assert!(error.contains("3: it is neither UTF-8"), "{error}");
 }

@@ -32,7 +32,10 @@ pub(crate) fn line_with(text: &str, character: char) -> Option<usize> {
 /// Refuses a text with a NUL character, which comes from a binary file or from UTF-16 without a byte order mark.
 pub(crate) fn refuse_nul(text: &str) -> io::Result<()> {
     let Some(line) = line_with(text, '\0') else { return Ok(()) };
-    Err(not_text(line, &message!("text-nul-byte", "has a NUL byte: the file is not text, or mixes encodings")))
+    Err(not_text(
+        line,
+        &message!("text-nul-byte", "has a NUL byte: the file is not text, or mixes encodings"),
+    ))
 }
 
 /// Refuses a text if it has a line with a value that could not be decoded.

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 use super::attributes::AttributeFlags;
 use super::check::CheckFlags;
-use super::service_choice::{ChoiceFlags, milliseconds};
+use super::service_choice::ChoiceFlags;
 use super::site_changes::{NONE, number};
+use crate::duration::milliseconds;
 use crate::resource::{Fields, given};
 
 /// The fields of a service. Those that are not given stay the same.

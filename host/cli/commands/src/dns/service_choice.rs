@@ -6,6 +6,7 @@ use portolan_lines::FailBack;
 use serde_json::{Value, json};
 
 use super::site_changes::{NONE, line, number};
+use crate::duration::milliseconds;
 use crate::resource::{Fields, given};
 
 /// How a service chooses among its sites. What is not given stays the same.
@@ -94,11 +95,4 @@ fn fastest(text: &str) -> Result<Value, String> {
         fields[name] = milliseconds(duration)?.into();
     }
     Ok(fields)
-}
-
-/// Parses a duration into milliseconds. The error also suggests `off`, which the caller handles.
-pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
-    let duration: humantime::Duration =
-        text.parse().map_err(|error| format!("write a duration like 20s, or off: {error}"))?;
-    u64::try_from(duration.as_millis()).map_err(|error| error.to_string())
 }

@@ -10,6 +10,7 @@ use portolan_types::Message;
 use serde_json::{Value, json};
 
 use super::site_changes::NONE;
+use crate::duration::milliseconds;
 use crate::resource::{Fields, find, given};
 use crate::settings::{schema_of, typed_settings};
 use crate::table::{json_text, or_empty, table, time};
@@ -101,12 +102,6 @@ impl Report {
             false => figures_table(&figures, session.width()),
         })
     }
-}
-
-fn milliseconds(text: &str) -> Result<u64, String> {
-    let duration = humantime::parse_duration(text)
-        .map_err(|error| format!("write a duration like 5m: {error}"))?;
-    u64::try_from(duration.as_millis()).map_err(|error| error.to_string())
 }
 
 fn of_site(text: &str) -> Result<(SiteCode, Option<Amount>), String> {

@@ -1,15 +1,16 @@
 //! Watches the keys below a prefix, reconnects as needed, and delivers each change once.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
 use portolan_api_types::ErrorReply;
 use portolan_api_types::client::EventStream;
 use portolan_api_types::kv::{self, Item};
 use portolan_types::Revision;
-use tokio::time::{sleep, timeout};
+use sse_stream::Sse;
+use tokio::time::sleep;
 
-use crate::sse::{Message, Messages};
+use crate::sse::{self, Events};
 use crate::{ClientError, Session};
 
 /// The pause before the next attempt to connect.
@@ -23,26 +24,19 @@ pub(super) struct Changes<'a> {
     path: String,
     /// The id of the last event received from the watch; none until the first connection.
     last: Option<String>,
-    connection: Option<(EventStream, Messages)>,
-    received: VecDeque<Message>,
+    connection: Option<Events>,
 }
 
 impl<'a> Changes<'a> {
     pub(super) fn new(session: &'a Session, prefix: &str, from: Option<Revision>) -> Self {
-        Self {
-            session,
-            path: kv::watch_path(prefix, from),
-            last: None,
-            connection: None,
-            received: VecDeque::new(),
-        }
+        Self { session, path: kv::watch_path(prefix, from), last: None, connection: None }
     }
 
     /// Waits for the next change. Returns an error rather than skip a change.
     pub(super) async fn next(&mut self) -> Result<Item, ClientError> {
         loop {
-            let Some(Message { id, event, data }) = self.received.pop_front() else {
-                self.receive().await?;
+            let Some(Sse { id, event: Some(event), data: Some(data), .. }) = self.receive().await?
+            else {
                 continue;
             };
             self.last = id.or(self.last.take());
@@ -59,22 +53,19 @@ impl<'a> Changes<'a> {
         }
     }
 
-    async fn receive(&mut self) -> Result<(), ClientError> {
-        let (mut stream, mut messages) = match self.connection.take() {
-            Some(connection) => connection,
-            None => (self.connect().await?, Messages::default()),
+    /// The next event, or none if the connection has ended.
+    async fn receive(&mut self) -> Result<Option<Sse>, ClientError> {
+        let events = match self.connection.take() {
+            Some(events) => events,
+            None => sse::events(self.connect().await?, SILENCE),
         };
-        match timeout(SILENCE, stream.next_piece()).await {
-            Ok(Ok(Some(piece))) => {
-                self.received.extend(messages.feed(&piece));
-                self.connection = Some((stream, messages));
-            }
-            _ => {
-                self.session.note("the connection has ended; trying again");
-                sleep(AGAIN_AFTER).await;
-            }
+        let event = self.connection.insert(events).try_next().await.ok().flatten();
+        if event.is_none() {
+            self.connection = None;
+            self.session.note("the connection has ended; trying again");
+            sleep(AGAIN_AFTER).await;
         }
-        Ok(())
+        Ok(event)
     }
 
     async fn connect(&self) -> Result<EventStream, ClientError> {

@@ -59,8 +59,7 @@ impl Contexts {
         let Some(file) = file().filter(|file| file.exists()) else {
             return Ok(Self::default());
         };
-        let text =
-            portolan_state_files::read_toml(&file).map_err(unreadable(&file))?;
+        let text = portolan_state_files::read_toml(&file).map_err(unreadable(&file))?;
         let mut contexts = Self::parse(&text)
             .map_err(|reason| ClientError::Usage(format!("{}:{reason}", file.display())))?;
         contexts.directory = file.parent().map(Path::to_owned).unwrap_or_default();

@@ -12,13 +12,6 @@ pub(crate) fn word<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         .map_err(|error| error.to_string().replacen("variant", "word", 1))
 }
 
-/// Parses a duration such as `90s` into milliseconds.
-pub(crate) fn milliseconds(text: &str) -> Result<u64, &'static str> {
-    let duration = humantime::parse_duration(text).ok();
-    let ms = duration.and_then(|it| it.as_millis().try_into().ok());
-    ms.ok_or("write a time such as 90s, 10m or 2h")
-}
-
 /// Reads the value of a field that may be left out. The word `unset` becomes null, which removes the field.
 pub(crate) fn optional<T: Serialize, E: Display>(
     unset: &'static str,

@@ -9,11 +9,12 @@ use portolan_site_model::{Moment, Occasion, Phase};
 use portolan_types::mode::Mode;
 use serde_json::{Value, json};
 
+use crate::duration::milliseconds;
 use crate::resource::{self, Fields, given};
 use crate::session::table::{labelled_table, or_empty};
 use crate::session::{ClientError, Session};
 use crate::sites::edit::{require, set, take};
-use crate::sites::flags::{milliseconds, optional, word};
+use crate::sites::flags::{optional, word};
 
 /// The subcommands of `portolan site hook`.
 #[derive(Debug, Subcommand)]

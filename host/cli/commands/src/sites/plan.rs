@@ -5,8 +5,9 @@ use portolan_api_types::client::{CallError, Reply};
 use portolan_api_types::{Call, sites};
 use portolan_site_model::{Direction, Order, PlanAction, PlanRequest, PlanView};
 
+use crate::duration::milliseconds;
 use crate::session::{ClientError, Session};
-use crate::sites::flags::{milliseconds, word};
+use crate::sites::flags::word;
 use crate::sites::follow::follow;
 use crate::sites::layout::Layout;
 use crate::sites::plan_text::{conclusion, introduction, table, title, whole};

@@ -8,11 +8,12 @@ use portolan_api_types::sites::{WindowList, WindowResource};
 use portolan_site_model::{Order, WindowAction, WindowView};
 use serde_json::{Value, json};
 
+use crate::duration::milliseconds;
 use crate::resource::{self, Fields, given};
 use crate::session::table::{labelled_table, or_empty, time};
 use crate::session::{ClientError, Session};
 use crate::sites::edit::{require, set, take};
-use crate::sites::flags::{milliseconds, optional, word};
+use crate::sites::flags::{optional, word};
 use crate::sites::layout::span;
 
 /// The subcommands of `portolan site window`.

@@ -33,10 +33,12 @@ pub(super) fn unguarded(text: &str) -> &str {
 
 /// Refuses a cell with bytes that could not be decoded.
 pub(super) fn check_decoded(text: &str) -> Result<(), Message> {
-    (!text.contains(UNDECODED)).ok_or_else(|| message!(
+    (!text.contains(UNDECODED)).ok_or_else(|| {
+        message!(
             "import-character-neither-utf-nor-gbk",
             "has a character that is neither UTF-8 nor GBK"
-        ))
+        )
+    })
 }
 
 /// Refuses a name or a value that a spreadsheet has probably converted: `1.10` becomes 1.1, and `1-2` a date.

@@ -1,4 +1,7 @@
 //! A tunnel through a SOCKS5 proxy (RFC 1928), with a user and a password (RFC 1929).
+//!
+//! `tokio-socks` would refuse two things that work here: a login with an empty password, and a proxy that confirms the
+//! login with the version 5 instead of 1.
 
 use portolan_types::Message;
 use secrecy::ExposeSecret as _;
@@ -104,4 +107,21 @@ fn reason(code: u8) -> &'static str {
 
 fn garbled<E>(_: E) -> Refusal {
     Refusal::Garbled("SOCKS5")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_empty_password_and_any_version_in_its_confirmation_are_accepted() {
+        let (ours, mut proxy) = tokio::io::duplex(64);
+        let answers = [VERSION, WITH_PASSWORD, VERSION, SUCCESS];
+        proxy.write_all(&answers).await.unwrap();
+        let login = Login { user: "u".into(), password: "".into() };
+        log_in(&mut (Box::new(ours) as Stream), Some(&login)).await.unwrap();
+        let mut sent = [0; 8];
+        proxy.read_exact(&mut sent).await.unwrap();
+        assert_eq!(sent[4..], [PASSWORD_VERSION, 1, b'u', 0]);
+    }
 }
