@@ -101,8 +101,8 @@ def call_natively(portolan, python_folder):
         folder = python_folder.with_name(world)
         if not folder.exists():
             portolan(f"plugin new --lang python --world {world} {folder}")
-            (folder / ".venv").symlink_to(python_folder / ".venv")
-            subprocess.run(["make", "--silent", "bindings"], cwd=folder, check=True)
+            generate = [python_folder / ".venv/bin/componentize-py", "-d", "wit", "bindings", "bindings"]
+            subprocess.run(generate, cwd=folder, check=True)
         # -S leaves out the packages of these tests.
         command = [sys.executable, "-S", SOURCES / "python/call.py", *arguments.split()]
         return subprocess.check_output(command, env={"PYTHONPATH": f"{folder}:{folder}/bindings"}, text=True)

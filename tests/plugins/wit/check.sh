@@ -19,7 +19,7 @@ for package in wit/*/; do
   for world in $(sed -n 's/^world \([a-z-]*\) .*/\1/p' "$package"*.wit); do
     cc -fsyntax-only -w "$out/$package"/c/*.c
     componentize-py -d "$package" -w "$world" bindings "$out/$package/python"
-    "$python" -m compileall -q "$out/$package/python/wit"
+    "$python" -m compileall -q "$out/$package/python/wit_world"
     jco guest-types "$package" --world-name "$world" --out-dir "$out/$package/js" --quiet
   done
   echo "$package is valid"

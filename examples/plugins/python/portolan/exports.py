@@ -11,14 +11,13 @@ from wit_world import exports
 from portolan.tracebacks import report
 
 
-def export(name: str, plugin: Any) -> type:
-    """Exports the plugin as the class `name`, in which an exception is a failure and not a crash."""
+def wrap(name: str, plugin: Any) -> type:
+    """A class with the functions of the exported class `name`, in which an exception is a failure and not a crash."""
     interface = import_module(f"wit_world.exports.{name.lower()}")
     call = _call_policy if name == "Policy" else import_module("portolan.failures").call
     # The plugin is no base class, so that the calls among its own methods are not wrapped.
     functions = getattr(exports, name).__abstractmethods__
-    wrapped = {it: staticmethod(partial(call, interface, it, getattr(plugin, it))) for it in functions}
-    return interface.guest(type(name, (), wrapped))
+    return type(name, (), {it: staticmethod(partial(call, interface, it, getattr(plugin, it))) for it in functions})
 
 
 def _call_policy(interface: Any, name: str, function: Callable[..., Any], *arguments: Any) -> Any:

@@ -1,11 +1,11 @@
-"""The component's entry. It prepares the libraries, imports the plugin's own module, and exports its functions."""
+"""The component's entry. It prepares the libraries, imports the plugin's own module, and wraps its functions."""
 
 from importlib import import_module
 from importlib.util import find_spec
 
 from wit_world import exports
 
-from portolan.exports import export
+from portolan.exports import wrap
 
 # For each class that a world exports, the module that implements it.
 MODULES = {
@@ -22,4 +22,4 @@ if find_spec("wit_world.imports.http"):
 
 for _name, _module in MODULES.items():
     if hasattr(exports, _name):
-        globals()[_name] = export(_name, getattr(import_module(_module), _name)())
+        globals()[_name] = wrap(_name, getattr(import_module(_module), _name)())
