@@ -9,6 +9,7 @@ path=bin/$program
 case $program in
   actionlint) package=actionlint=1.7.12 ;;
   cargo-deny) package=cargo-deny=0.19.0 ;;
+  # The newest that conda-forge has.
   cargo-nextest) package=cargo-nextest=0.9.132 ;;
   docker-compose) package=docker-compose=5.5.1 ;;
   # No program, but the oldest C library on which a release has to run.

@@ -9,6 +9,6 @@ if type -P cargo-nextest >/dev/null; then
 elif [ ! -x "$built" ] && program=$(tests/tools/conda.sh cargo-nextest); then
   echo "${program#"$PWD"/} nextest"
 else
-  cargo install --quiet --locked --debug --root target/nextest-tools cargo-nextest@0.9.132 >&2
+  cargo install --quiet --locked --debug --root target/nextest-tools cargo-nextest@0.9.155 >&2
   echo "$built nextest"
 fi
