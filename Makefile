@@ -13,8 +13,8 @@ AS_PLUGIN := --target $(WASM) --profile plugin $(if $(LINTED),--locked)
 # Builds a program of the tests. Without the daemon beside it, cargo would compile most dependencies a second time.
 BUILD_TOOL := cargo build --workspace --bin portolan --bin
 GATE      := python3 -B tests/tools/gate
-# The commit that `make upgrade-test` upgrades from: 0.4.0.
-LAST_RELEASE := 649e5de5
+# The commit that `make upgrade-test` upgrades from: 0.5.0.
+LAST_RELEASE := a351fdca
 # Those that are targets of their own. `make suite NAME=dns` runs any.
 SUITES    := format licences linters console api clients gateways monitoring sentinel wit examples
 # Property tests and faults are the same in each run. `PROPTEST_RNG_SEED=7 make test` tries others.

@@ -18,6 +18,8 @@ use crate::dns::{bind, cluster_with_plugins};
 /// What the sites' records hold.
 const HOME: &str = "203.0.113.1";
 const OTHER: &str = "203.0.113.2";
+/// Where the site `home` is checked.
+const CHECKED_HOME: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// A server at a site: it takes connections for as long as it lives.
 struct Server(JoinHandle<()>);
@@ -66,30 +68,51 @@ async fn steer(client: &Client, vendor: &dyn Vendor, line: &str, port: u16) {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 }
 
-async fn a_line_follows_its_sites(vendor: &dyn Vendor) {
-    let line = vendor.line().unwrap_or("default");
-    let port = Port::reserve();
-    let (home, other) = (Ipv4Addr::new(127, 0, 0, 2), Ipv4Addr::new(127, 0, 0, 3));
-    let at_home = Server::start(home, port.number()).await;
-    let _elsewhere = Server::start(other, port.number()).await;
-    let cluster = cluster_with_plugins(&built_plugins()).await;
-    steer(&cluster.client(0), vendor, line, port.number()).await;
+/// A name at a vendor, which the site `home` serves while it is up, and else the site `other`.
+pub(crate) struct Steered<'a> {
+    vendor: &'a dyn Vendor,
+    port: Port,
+    at_home: Option<Server>,
+    _elsewhere: Server,
+}
 
-    let name = format!("www.{}", vendor.zone());
-    let holds = async |address: &str| {
+impl<'a> Steered<'a> {
+    pub(crate) async fn start(client: &Client, vendor: &'a dyn Vendor) -> Self {
+        let port = Port::reserve();
+        let at_home = Some(Server::start(CHECKED_HOME, port.number()).await);
+        let _elsewhere = Server::start(Ipv4Addr::new(127, 0, 0, 3), port.number()).await;
+        let steered = Self { vendor, port, at_home, _elsewhere };
+        steer(client, vendor, steered.line(), steered.port.number()).await;
+        steered.holds(HOME).await;
+        steered
+    }
+
+    fn line(&self) -> &str {
+        self.vendor.line().unwrap_or("default")
+    }
+
+    async fn holds(&self, address: &str) {
+        let (name, line) = (format!("www.{}", self.vendor.zone()), self.line());
         eventually(&format!("{line} is at {address}"), async || {
-            match vendor.addresses(&name, line).await {
+            match self.vendor.addresses(&name, line).await {
                 found if found == [address] => Ok(()),
                 found => Err(format!("{found:?}")),
             }
         })
         .await;
-    };
-    holds(HOME).await;
-    at_home.kill().await;
-    holds(OTHER).await;
-    let _again = Server::start(home, port.number()).await;
-    holds(HOME).await;
+    }
+
+    pub(crate) async fn fails_over_and_back(&mut self) {
+        self.at_home.take().unwrap().kill().await;
+        self.holds(OTHER).await;
+        self.at_home = Some(Server::start(CHECKED_HOME, self.port.number()).await);
+        self.holds(HOME).await;
+    }
+}
+
+async fn a_line_follows_its_sites(vendor: &dyn Vendor) {
+    let cluster = cluster_with_plugins(&built_plugins()).await;
+    Steered::start(&cluster.client(0), vendor).await.fails_over_and_back().await;
 }
 
 /// One test for each vendor.

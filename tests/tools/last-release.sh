@@ -20,7 +20,8 @@ if [ ! -x "$release/portolan" ]; then
   git archive "$commit" | tar --extract --touch --directory "$work/source"
   # A path of its own keeps the release's crates apart from the checkout's: see .cargo/config.toml.
   cp .cargo/rustc.sh "$work"
-  (cd "$work/source" && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER=$work/rustc.sh \
+  # The release installs the compiler's targets for itself, since it may need others than the checkout.
+  (cd "$work/source" && make targets >&2 && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER=$work/rustc.sh \
     cargo build --locked --workspace --target-dir "$work/target" --bin portolan >&2)
   mv "$work/target/debug/portolan" "$release/portolan"
 fi

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use portolan_consensus::Versions;
-use portolan_tests::{Client, Daemon, Workload, binary, dig, eventually};
+use portolan_tests::{Client, Daemon, NameServer, Workload, binary, dig, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::dns_vendors::Steered;
 
 /// Names the program of the last release.
 const OLD_VARIABLE: &str = "PORTOLAN_OLD_BIN";
@@ -53,7 +55,9 @@ impl Group {
         let home = TempDir::new().unwrap();
         let (mut members, mut variables) = (Vec::<Daemon>::new(), Vec::new());
         for id in 1..=3 {
-            let mut member = Daemon::new(home.path(), id).program(program).with_dns();
+            let member =
+                Daemon::new(home.path(), id).config("[verify]\nresolvers = [\"127.0.0.1:1\"]");
+            let mut member = member.program(program).with_dns();
             if is_secure && id == 1 {
                 let (address, data) = (member.address(), member.data().display());
                 let init = format!("init --id 1 --listen {address} --data {data}");
@@ -96,16 +100,57 @@ impl Group {
         self.members.insert(index, member);
     }
 
+    async fn lead(&self, leader: u64) {
+        let path = format!("/api/v1/members/{leader}/transfer");
+        eventually("the member leads", async || {
+            let reply = self.members[0].client().send("POST", &path, &[], "").await?;
+            (reply.status == 200).then_some(()).ok_or(reply.complaint())
+        })
+        .await;
+    }
+
+    /// A name fails over while this member leads, and runs the plugin in the version for this world.
+    async fn fails_over(&self, leader: u64, world: &str, steered: &mut Steered<'_>) {
+        let client = self.members[leader as usize - 1].client();
+        eventually(&format!("member {leader} runs the plugin for {world}"), async || {
+            let plugin = done(&client, "GET", "plugins/rfc2136", &Value::Null).await;
+            let runs =
+                plugin["state"] == "ready" && plugin["world"] == format!("portolan:dns/{world}");
+            runs.then_some(()).ok_or(plugin)
+        })
+        .await;
+        self.lead(leader).await;
+        steered.fails_over_and_back().await;
+        let status = done(&client, "GET", "status", &Value::Null).await;
+        assert_eq!(status["leader"], leader, "{status}");
+        let mut kinds = status["troubles"].as_array().unwrap().iter().map(|it| &it["kind"]);
+        assert!(
+            !kinds.any(|it| it == "plugin-failed"
+                || it == "plugin-retired"
+                || it == "plugins-differ"),
+            "{status}"
+        );
+    }
+
+    /// Every member signs a zone, whichever release has made its key.
+    async fn signs(&self, zone: &str) {
+        for member in &self.members {
+            eventually(&format!("member {} signs {zone}", member.id()), async || {
+                let (ip, port) = (member.dns_address().ip(), member.dns_address().port());
+                let line = format!("@{ip} -p {port} +dnssec +short {zone} SOA");
+                let said = Command::new("dig").args(line.split(' ')).output().unwrap().stdout;
+                let said = String::from_utf8(said).unwrap();
+                said.contains("SOA 13 ").then_some(()).ok_or(said)
+            })
+            .await;
+        }
+    }
+
     /// Under each leader, every member takes a change, and all serve it. The last member leads afterwards.
     async fn check(&mut self, load: &Workload) {
         let clients = self.clients();
         for leader in 1..=3 {
-            let path = format!("/api/v1/members/{leader}/transfer");
-            eventually("the member leads", async || {
-                let reply = clients[0].send("POST", &path, &[], "").await?;
-                (reply.status == 200).then_some(()).ok_or(reply.complaint())
-            })
-            .await;
+            self.lead(leader).await;
             load.goes_on_for(20).await;
             for client in &clients {
                 self.checks += 1;
@@ -143,8 +188,12 @@ async fn roll(is_secure: bool) {
 
     let mut group = Group::start(&old, is_secure).await;
     let clients = group.clients();
-    let provider = json!({"plugin": "local", "zones": ["example.test"]});
+    let provider = json!({"plugin": "local", "zones": ["example.test", "later.test"]});
     done(&clients[0], "PUT", "dns/providers/here", &provider).await;
+    let signing = json!({"parent_servers": ["127.0.0.1:1"]});
+    done(&clients[0], "PUT", "dns/zones/example.test/dnssec", &signing).await;
+    let name_server = NameServer::knot().await;
+    let mut steered = Steered::start(&clients[0], &name_server).await;
     let token = json!({"name": "ci", "role": "reader"});
     let token = done(&clients[0], "POST", "access/tokens", &token).await;
     let lease = done(&clients[0], "POST", "leases", &json!({"ttl_s": 3_600})).await;
@@ -154,11 +203,20 @@ async fn roll(is_secure: bool) {
     group.check(&load).await;
 
     // A follower, its way back, and again; the leader; and the last one.
-    for (index, program) in [(0, &new), (0, &old), (0, &new), (2, &new), (1, &new)] {
+    let steps = [(0, &new), (0, &old), (0, &new), (2, &new), (1, &new)];
+    for (step, (index, program)) in steps.into_iter().enumerate() {
         group.restart(index, program, &load).await;
         group.check(&load).await;
         group.is_managed_by(&old);
         group.is_managed_by(&new);
+        let world = if *program == new { "dns-provider@0.3.0" } else { "dns-provider@0.2.0" };
+        group.fails_over(index as u64 + 1, world, &mut steered).await;
+        if step == 0 {
+            done(&clients[0], "PUT", "dns/zones/later.test/dnssec", &signing).await;
+        }
+        group.signs("example.test").await;
+        group.signs("later.test").await;
+        group.lead(3).await;
     }
     eventually("the group has the new feature level", async || {
         let listed = done(&clients[0], "GET", "members", &Value::Null).await;
