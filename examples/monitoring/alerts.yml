@@ -453,6 +453,14 @@ groups:
           summary: "A plugin of {{ $labels.job }} does not run."
           runbook: docs/runbook.md#portolanpluginfailed
 
+      - alert: PortolanPluginRetired
+        expr: max by (job, kind) (portolan_trouble{kind="plugin-retired"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A plugin that {{ $labels.job }} uses was built for an interface that this release no longer has."
+          runbook: docs/runbook.md#portolanpluginretired
+
       - alert: PortolanPluginSuspended
         expr: |
           max by (job, plugin, binding, function) (

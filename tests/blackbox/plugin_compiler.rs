@@ -259,7 +259,7 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
     let path = format!("/api/v1/members/{}/transfer", member.id());
     let reply = member.client().post(&path, &json!({})).await;
     assert!(reply.status < 300, "{}", reply.complaint());
-    prints(member.running(), "still being compiled; handing the leadership over").await;
+    prints(member.running(), "does not run here; handing the leadership over").await;
     eventually("another member leads", async || {
         (group.leader().await != slow).then_some(()).ok_or("not yet")
     })

@@ -116,6 +116,7 @@ const WITHOUT_A_STORY: &[(&str, &[TroubleKind])] = &[
             StoreNearlyFull,
             StoreFull,
             PluginFailed,
+            PluginRetired,
             PluginsDiffer,
             PolicyFailed,
             RecordRefused,

@@ -104,7 +104,8 @@ fn fail(error: &ClientError, as_json: bool) -> ExitCode {
 fn check(options: &Options, connection: &Connection) -> anyhow::Result<()> {
     let loaded = options.load()?;
     let lines = portolan_nameserver::LinesReport::check(&loaded.config.dns);
-    let warnings = loaded.warnings.iter().map(String::as_str);
+    let plugins = portolan::check_plugins(&loaded.config)?;
+    let warnings = loaded.warnings.iter().chain(&plugins).map(String::as_str);
     let warnings = Vec::from_iter(warnings.chain(lines.warnings.iter().map(|it| it.as_str())));
     for warning in &warnings {
         print_error(&format!("portolan: {warning}"));

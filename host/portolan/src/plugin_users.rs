@@ -6,12 +6,15 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use portolan_consensus::{Consistency, Member};
+use portolan_consensus::documents::list_in;
+use portolan_consensus::{ClusterKey, Consistency, Member, Space, State};
+use portolan_lines::Service;
 use portolan_plugins::{BrokenUser, PluginsError, Users};
 use portolan_sandbox::Plugin;
-use portolan_shards::Shards;
-use portolan_sites::Sites;
+use portolan_shards::{CLUSTER_PREFIX, Cluster, Shards};
+use portolan_sites::{Resources, Sites};
 use portolan_steering::Steering;
+use portolan_steering_store::{Binding, keys};
 use portolan_troubles::Webhooks;
 use portolan_types::{Message, message};
 
@@ -45,28 +48,33 @@ fn failed(error: impl Display) -> PluginsError {
     PluginsError::Failed(Message::verbatim(error))
 }
 
+/// For each plugin that is in use in a copy of the store, what uses it. `key` opens the webhooks.
+pub(crate) fn users_in(
+    state: &State,
+    key: Option<&ClusterKey>,
+) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
+    let mut users: BTreeMap<String, Vec<Message>> = BTreeMap::new();
+    let mut add = |(plugin, user)| users.entry(plugin).or_default().push(user);
+    for (name, stored) in list_in::<Binding>(state, Space::Steering, keys::BINDINGS) {
+        add((stored?.document.plugin, provider(name)));
+    }
+    for (_, stored) in list_in::<Service>(state, Space::Steering, keys::SERVICES) {
+        let Service { name, policy, .. } = stored?.document;
+        policy.into_iter().for_each(|it| add((it.plugin, service(&name))));
+    }
+    for (name, stored) in list_in::<Cluster>(state, Space::Shards, CLUSTER_PREFIX) {
+        stored?.document.automatic.into_iter().for_each(|it| add((it.policy, cluster(&name))));
+    }
+    Webhooks::plugin_users(state, key).map_err(failed)?.into_iter().for_each(&mut add);
+    Resources::plugin_users(state).map_err(failed)?.into_iter().for_each(add);
+    Ok(users)
+}
+
 #[async_trait]
 impl Users for PluginUsers {
     async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
-        let (steering, shards, webhooks) = self.through(member);
-        let bindings = steering.store.load_bindings(Consistency::Stale).await;
-        let bindings = bindings.map_err(failed)?.into_iter();
-        let bindings = bindings.map(|(name, it)| (it.document.plugin, provider(name)));
-        let clusters = shards.balancer.automatics().await.map_err(failed)?;
-        let clusters = clusters.into_iter();
-        let clusters = clusters.map(|(name, it)| (it.policy, cluster(name)));
-        let webhooks = webhooks.plugin_users().await.map_err(failed)?;
-        let services = steering.policies.users().await.map_err(failed)?;
-        let services = services.into_iter().map(|(name, it)| (it.plugin, service(name)));
-        let resources =
-            self.sites.through(member).resources().plugin_users().await.map_err(failed)?;
-        let mut users: BTreeMap<String, Vec<Message>> = BTreeMap::new();
-        for (plugin, user) in
-            bindings.chain(services).chain(clusters).chain(webhooks).chain(resources)
-        {
-            users.entry(plugin).or_default().push(user);
-        }
-        Ok(users)
+        let state = member.state(Consistency::Stale).await.map_err(failed)?;
+        users_in(&state, member.cluster_key().as_ref())
     }
 
     async fn broken_by(

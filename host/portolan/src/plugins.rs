@@ -12,7 +12,7 @@ use portolan_commands::session::terminal::print;
 use portolan_consensus::DiskBudget;
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
-    Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
+    Compiler, LoadError, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
 };
 use prometheus::Registry;
 use serde_json::json;
@@ -123,9 +123,17 @@ impl Compile {
             .enable_all()
             .build()
             .context("cannot start the runtime")?;
-        let mut compiled = Vec::new();
+        let (mut compiled, mut broken) = (Vec::new(), 0);
         for file in &files {
             let plugin = runtime.block_on(load(&sandbox, file));
+            // The data directory also keeps versions that others have replaced. `config check` finds those that matter.
+            let refusal = plugin.as_ref().err().and_then(|it| it.downcast_ref());
+            if matches!(refusal, Some(LoadError::RetiredInterface { .. }))
+                && file.starts_with(component_dir(&config.data))
+            {
+                continue;
+            }
+            broken += usize::from(plugin.is_err());
             let json = json!({
                 "file": file.display().to_string(),
                 "digest": plugin.as_ref().ok().map(Plugin::digest),
@@ -135,7 +143,6 @@ impl Compile {
             compiled.extend(plugin);
         }
 
-        let broken = files.len() - compiled.len();
         if broken > 0 {
             bail!("{broken} of {} plugins cannot be used", files.len());
         }

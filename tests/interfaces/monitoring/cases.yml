@@ -250,6 +250,10 @@
   series:
     portolan_trouble{kind="plugin-failed"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanPluginRetired
+  series:
+    portolan_trouble{kind="plugin-retired"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanPluginSuspended
   series:
     portolan_plugin_breaker_open{plugin="p",binding="b",function="f"}: {quiet: "1x60", firing: "1x60"}

@@ -29,7 +29,7 @@ impl Severity {
         match kind {
             NoLeader | NoQuorum | Diverged | Disk | StoreFull | ServiceUnserved | ZoneFailing
             | WrongAnswer | DnssecBroken | WritesLost | ShardUnwritable | SitePlanFailed
-            | ResourceDown => Self::Critical,
+            | ResourceDown | PluginRetired => Self::Critical,
             SiteAtRisk | StoreNearlyFull | NotVerified => Self::Warning,
             _ if kind.is_notice() => Self::Info,
             _ => Self::Warning,

@@ -111,6 +111,8 @@ kinds! {
     WebhookFailing = "webhook-failing",
     /// The current version of a plugin fails to load or run.
     PluginFailed = "plugin-failed",
+    /// A plugin in use was built for an interface that this release no longer has, so it does not run.
+    PluginRetired = "plugin-retired",
     /// Members do not have the same plugins.
     PluginsDiffer = "plugins-differ",
     /// A new version of a plugin waits for an operator to accept it. The previous version keeps running.

@@ -79,6 +79,7 @@ pub use offline::recover::Recovery;
 pub use offline::refounding::NewGroup;
 pub use offline::relocation::Relocation;
 pub use offline::restore::Restoration;
+pub use offline::stored_data::StoredData;
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
 pub use peers::refusal_log::RefusalLog;
 pub use peers::rpc::{AskError, AskTimeout};

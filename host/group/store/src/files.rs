@@ -1,4 +1,4 @@
-//! Atomic writes of small files.
+//! Atomic writes of small files, and copies of directories.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -50,4 +50,18 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
     // The parent of a bare file name is empty, which cannot be opened.
     let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// Copies a directory with all that is in it.
+pub fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        match entry.file_type()?.is_dir() {
+            true => copy_directory(&entry.path(), &target)?,
+            false => drop(fs::copy(entry.path(), target)?),
+        }
+    }
+    Ok(())
 }

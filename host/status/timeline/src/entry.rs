@@ -69,7 +69,7 @@ impl EntryKind {
             | SiteUndefined | ResourceDown | ResourceDegraded => Self::Database,
             SiteAtRisk | SiteEvacuated | SiteMoving | SitePlanPaused | SitePlanFailed
             | SiteApproval | SiteWindowFailed | SiteHookFailed => Self::Plan,
-            PluginFailed | PluginsDiffer | PluginHeld => Self::Plugin,
+            PluginFailed | PluginRetired | PluginsDiffer | PluginHeld => Self::Plugin,
             WebhookFailing => Self::Webhook,
             NoLeader | NoQuorum | Diverged | MemberSilent | MemberBehind | MemberNotReady
             | MemberRemoved | MemberMixUp | RaftProfile | MemberCertificate | ClockSkew | Disk

@@ -9,6 +9,7 @@ mod plugins;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_alerts::{Alert, Condition, Context, MessageState, Sender, Webhook, WebhookView};
+use portolan_consensus::ClusterKey;
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
@@ -213,9 +214,15 @@ impl Webhooks {
     }
 
     fn open(&self, name: &str, stored: &SealedWebhook) -> Result<Webhook, WebhooksError> {
+        stored.open(name, self.member.cluster_key().as_ref())
+    }
+}
+
+impl SealedWebhook {
+    fn open(&self, name: &str, key: Option<&ClusterKey>) -> Result<Webhook, WebhooksError> {
         let fail = || WebhooksError::OtherKey(name.to_owned());
-        let sealed = BASE64.decode(&stored.sealed).map_err(|_| fail())?;
-        let key = self.member.cluster_key().ok_or(WebhooksError::NoKey)?;
+        let sealed = BASE64.decode(&self.sealed).map_err(|_| fail())?;
+        let key = key.ok_or(WebhooksError::NoKey)?;
         let plain = key.open(&context(name), &sealed).map_err(|_| fail())?;
         let document = serde_json::from_slice(&plain).map_err(|_| fail())?;
         Ok(Webhook::stored(name, document)?)

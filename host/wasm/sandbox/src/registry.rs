@@ -5,6 +5,7 @@
 
 mod files;
 mod included;
+mod retired;
 mod running;
 mod status;
 mod trust;
@@ -18,7 +19,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use portolan_types::ToMessage as _;
+use portolan_types::{Message, ToMessage as _};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -52,6 +53,8 @@ struct Shared {
     files: Mutex<BTreeMap<String, File>>,
     /// The versions that [`Plugins::choose`] has set, by plugin name.
     chosen: Mutex<BTreeMap<String, Plugin>>,
+    /// The trusted versions that can never run, by digest, each with the reason.
+    retired: Mutex<BTreeMap<String, Message>>,
     versions: Versions,
     included: OnceLock<Vec<Included>>,
     trust: OnceLock<Weak<dyn Trust>>,
@@ -90,6 +93,7 @@ impl Plugins {
             dir: dir.clone(),
             files: Mutex::default(),
             chosen: Mutex::default(),
+            retired: Mutex::default(),
             versions: Versions::default(),
             included: OnceLock::new(),
             trust: OnceLock::new(),
@@ -133,7 +137,8 @@ impl Plugins {
             let mut status = PluginStatus::without_file(plugin);
             // A running version that is no longer the trusted one will be replaced once the trusted version has loaded.
             // Show that by reporting a compilation in progress.
-            let is_replaced = trusted(&status.name).is_some_and(|it| it != plugin.digest());
+            let is_replaced = trusted(&status.name).is_some_and(|it| it != plugin.digest())
+                && self.shared.retired_trusted(&status.name).is_none();
             status.compiling_ms = is_replaced.then_some(0);
             status
         });

@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use portolan_consensus::documents::decode;
-use portolan_consensus::{Space, State};
+use portolan_consensus::State;
 use portolan_sandbox::{IncludedComponent, Package};
 use serde::Serialize;
 
 use crate::component_store::ComponentStore;
-use crate::record::PREFIX;
-use crate::{Digest, PluginTrust, PluginsError, Trusted, component_dir};
+use crate::record::records;
+use crate::{Digest, PluginTrust, PluginsError, component_dir};
 
 impl PluginTrust {
     /// The trusted components that a backup of this state needs, and their signatures.
@@ -23,12 +22,6 @@ impl PluginTrust {
             .flat_map(|it| [Package::signature_file(&it), it])
             .collect()
     }
-}
-
-fn records(state: &State) -> impl Iterator<Item = (String, Trusted)> {
-    state.range(Space::Plugins, PREFIX, "").filter_map(|(key, record)| {
-        Some((key[PREFIX.len()..].to_owned(), decode(&key, &record.value).ok()?))
-    })
 }
 
 /// The outcome of restoring a backup's trusted plugins.

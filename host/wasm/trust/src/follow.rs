@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Consistency, Space, Worker};
+use portolan_sandbox::{LoadError, manifest_of};
 use portolan_types::{Joined as _, Message, ToMessage as _};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -91,7 +92,7 @@ impl PluginTrust {
             }
         };
         let steps = records.iter().map(|(name, trusted)| async move {
-            let error = self.bring(trusted).await.err()?;
+            let error = self.bring(name, trusted).await.err()?;
             Some((name.clone(), error.to_message()))
         });
         let troubles = join_all(steps).await.into_iter().flatten();
@@ -110,7 +111,7 @@ impl PluginTrust {
     }
 
     /// Fetches and stores a trusted version if necessary, and makes it run.
-    async fn bring(&self, trusted: &Trusted) -> Result<(), PluginsError> {
+    async fn bring(&self, name: &str, trusted: &Trusted) -> Result<(), PluginsError> {
         let digest = trusted.digest.to_string();
         let loaded = self.plugins.prepare_version(&digest).await;
         let is_signed = self.plugins.signer(&digest).is_some();
@@ -125,7 +126,15 @@ impl PluginTrust {
             Some(version) => version,
             // Nothing to load: the component is in a plugin file or in the program, so it is already being compiled.
             None if self.plugins.has_source(&digest) => return Ok(()),
-            None => self.plugins.load(package).await?,
+            None => {
+                let manifest = manifest_of(&package.component).ok();
+                match self.plugins.load(package).await {
+                    Err(reason @ LoadError::RetiredInterface { .. }) => {
+                        return self.replace_retired((name, trusted), manifest, reason).await;
+                    }
+                    loaded => loaded?,
+                }
+            }
         };
         self.plugins.choose(version);
         Ok(())
@@ -157,7 +166,7 @@ impl PluginTrust {
             }
         };
         let handing_over = async {
-            if let Err(error) = self.hand_over_while_compiling().await {
+            if let Err(error) = self.hand_over_while_missing().await {
                 tracing::debug!(%error, "cannot tell which plugins are in use");
             }
         };

@@ -1,9 +1,11 @@
-//! Hands the leadership to a voter that runs all plugins in use, if the new leader is still compiling one of them.
+//! Which members run all plugins in use. A leader that does not hands the leadership to a voter that does, and the
+//! feature level rises only when every member does.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::MemberId;
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::sleep;
 
 use crate::{PluginTrust, PluginsError};
@@ -19,39 +21,83 @@ impl PluginTrust {
         let weak = Arc::downgrade(self);
         self.member.on_ask(RUNS, move |question| {
             let asked = weak.upgrade().zip(serde_json::from_slice::<Vec<String>>(&question).ok());
-            let runs = asked.is_some_and(|(trust, names)| {
-                names.iter().all(|it| trust.plugins.get(it).is_some())
-            });
+            let runs = asked.is_some_and(|(trust, names)| trust.runs_all(&names));
             std::future::ready(vec![u8::from(runs)])
         });
     }
 
-    /// Hands Raft leadership to another member if this member is still compiling a plugin that is in use. Returns after
-    /// the handover, or when no such plugin is being compiled.
-    pub(crate) async fn hand_over_while_compiling(&self) -> Result<(), PluginsError> {
-        let used = Vec::from_iter(self.all_users().await?.into_keys());
-        let compiling = || {
-            let missing =
-                Vec::from_iter(used.iter().filter(|name| self.plugins.get(name).is_none()));
-            let is_compiled = |name: &&String| {
-                self.plugins.is_awaited(name)
-                    || self
-                        .plugins
-                        .list()
-                        .iter()
-                        .any(|it| it.name == **name && it.compiling_ms.is_some())
-            };
-            missing.into_iter().find(is_compiled)
+    fn runs_all(&self, plugins: &[String]) -> bool {
+        let runs =
+            |name| self.plugins.get(name).is_some() && self.plugins.retirement(name).is_none();
+        plugins.iter().all(|name| runs(name))
+    }
+
+    async fn run_at(&self, plugins: &[String], id: MemberId) -> bool {
+        if id == self.member.id() {
+            return self.runs_all(plugins);
+        }
+        let question = serde_json::to_vec(plugins).unwrap_or_default();
+        self.member.ask(id, RUNS, question, PATIENCE).await.is_ok_and(|it| it == [1])
+    }
+
+    /// Keeps the feature level from rising while a member does not run a plugin in use. The operator can then go back
+    /// to the release under which it ran. Call this after [`PluginTrust::used_by`].
+    pub fn guard_feature_level(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.member.check_before_raising_level(move || {
+            let trust = weak.upgrade();
+            async move {
+                match trust {
+                    Some(trust) => trust.objection().await,
+                    None => Some(message!("plugin-it-is-stopping", "it is stopping")),
+                }
+            }
+        });
+    }
+
+    async fn objection(&self) -> Option<Message> {
+        let used = match self.all_users().await {
+            Ok(users) => users.into_keys(),
+            Err(error) => return Some(error.to_message()),
         };
-        while compiling().is_some() {
+        for name in used {
+            for id in self.member.addresses().into_keys() {
+                if !self.run_at(std::slice::from_ref(&name), id).await {
+                    return Some(message!(
+                        "plugin-in-use-does-not-run",
+                        "the plugin {name} is in use, and does not run on member {id}"
+                    ));
+                }
+            }
+        }
+        None
+    }
+
+    /// Hands Raft leadership to another member if a plugin in use is still being compiled here, or is retired. Returns
+    /// after the handover, or when there is no such plugin.
+    pub(crate) async fn hand_over_while_missing(&self) -> Result<(), PluginsError> {
+        let used = Vec::from_iter(self.all_users().await?.into_keys());
+        let is_compiled = |name: &str| {
+            self.plugins.list().iter().any(|it| it.name == name && it.compiling_ms.is_some())
+        };
+        let missing = || {
+            let absent =
+                Vec::from_iter(used.iter().filter(|name| self.plugins.get(name).is_none()));
+            absent.into_iter().find(|name| {
+                self.plugins.is_awaited(name)
+                    || self.plugins.retirement(name).is_some()
+                    || is_compiled(name)
+            })
+        };
+        while missing().is_some() {
             sleep(PATIENCE).await;
-            if let Some(plugin) = compiling()
+            if let Some(plugin) = missing()
                 && let Some(to) = self.voter_with(&used).await
             {
                 tracing::warn!(
                     plugin,
                     to,
-                    "a plugin in use is still being compiled; handing the leadership over"
+                    "a plugin in use does not run here; handing the leadership over"
                 );
                 if self.member.membership().hand_over(Some(to)).await.is_ok() {
                     break;
@@ -62,10 +108,8 @@ impl PluginTrust {
     }
 
     async fn voter_with(&self, plugins: &[String]) -> Option<MemberId> {
-        let question = serde_json::to_vec(plugins).ok()?;
         for id in self.member.voters().into_iter().filter(|id| *id != self.member.id()) {
-            let answer = self.member.ask(id, RUNS, question.clone(), PATIENCE).await;
-            if answer.is_ok_and(|it| it == [1]) {
+            if self.run_at(plugins, id).await {
                 return Some(id);
             }
         }

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_sandbox::{Asks, CredentialAsk, HostGrant, Inspected, PluginStatus, Setting};
+use portolan_sandbox::{
+    Asks, CredentialAsk, HostGrant, Inspected, Manifest, PluginStatus, Setting,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -66,6 +68,15 @@ impl VersionDiff {
             imports: &component.imports,
         };
         Some(Self::between(old, new))
+    }
+
+    /// The differences between what two manifests request.
+    pub(crate) fn of_manifests(old: &Manifest, new: &Manifest) -> Self {
+        let (asked, asks) = (old.asks(), new.asks());
+        Self::between(
+            Version { version: old.version.clone(), asks: &asked, imports: &[] },
+            Version { version: new.version.clone(), asks: &asks, imports: &[] },
+        )
     }
 
     fn between(old: Version<'_>, new: Version<'_>) -> Self {

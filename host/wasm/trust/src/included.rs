@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::Consistency;
-use portolan_sandbox::{CredentialAsk, Plugin};
+use portolan_sandbox::{CredentialAsk, Manifest, Plugin};
 
 use crate::{PluginTrust, PluginsError, Trusted, VersionDiff};
 
@@ -29,7 +29,7 @@ impl PluginTrust {
 
     /// After a program upgrade, makes the group trust the new version of each bundled plugin. This waits until all
     /// members have that version. An operator must approve a version that asks for more rights, or that would break a
-    /// configured provider or webhook. Such breakage is tolerated if the previous version is unavailable, as after a
+    /// configured provider or webhook. Such breakage is tolerated if the previous version is retired, or lost as after a
     /// restore, because no other version can run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         for (name, trusted) in self.records(Consistency::Stale).await? {
@@ -40,12 +40,13 @@ impl PluginTrust {
                 && let Some(new) = self.plugins.prepare_version(digest).await
                 && let old = self.plugins.get(&name)
                 && match &old {
-                    Some(old) => succeeds(&new, old, &trusted),
+                    Some(old) => succeeds(new.manifest(), old.manifest()),
                     None => stands_in(&new, &trusted) && self.is_lost(trusted.digest).await,
                 }
                 && let Some(package) = self.plugins.included_package(digest)
+                && let is_the_only = (old.is_none() || self.is_succeeded(&name))
                 && let Err(error) =
-                    self.take_in(&name, package, (BY, old.is_none()), Some(&trusted)).await
+                    self.take_in(&name, package, (BY, is_the_only), Some(&trusted)).await
             {
                 tracing::debug!(plugin = name, %error, "the included version stays held");
             }
@@ -66,21 +67,15 @@ impl PluginTrust {
 
 /// Whether `new` is a later build of the plugin `old` and asks for no more rights. Both must have the same description,
 /// homepage, source and licence, because a third-party plugin may have the same name as a bundled one.
-fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
-    let (manifest, before) = (new.manifest(), old.manifest());
-    let diff = VersionDiff::new(
-        trusted.clone(),
-        manifest.version.clone(),
-        &manifest.asks(),
-        new.imports(),
-    );
+pub(crate) fn succeeds(new: &Manifest, old: &Manifest) -> bool {
+    let diff = VersionDiff::of_manifests(old, new);
     let was_granted = |ask: &CredentialAsk| {
-        before.credentials.iter().any(|it| {
+        old.credentials.iter().any(|it| {
             (&it.name, &it.token) == (&ask.name, &ask.token)
                 && ask.uses.iter().all(|way| it.uses.contains(way))
         })
     };
-    (&manifest.description, manifest.provenance()) == (&before.description, before.provenance())
+    (&new.description, new.provenance()) == (&old.description, old.provenance())
         && diff.hosts.is_empty()
         && diff.uncovered_tokens.is_empty()
         && diff.credentials.iter().all(was_granted)

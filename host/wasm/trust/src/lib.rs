@@ -9,6 +9,7 @@
 //! * `component_store`: the components in the data directory. `members`: how members fetch components from one another.
 //!   `holder`: which members have a component.
 //! * `included`: the versions in the program take over after an upgrade. `backup`: the components in a backup.
+//! * `retired`: versions for an interface that this release no longer has. `handover`: which members run the plugins in use.
 //! * `log`: what a plugin has logged on all members.
 //! * `follow`: every member applies the trust records, and the leader adds missing ones.
 
@@ -27,6 +28,7 @@ mod included;
 mod log;
 mod members;
 mod record;
+mod retired;
 mod trust;
 mod users;
 
@@ -38,5 +40,6 @@ pub use held::VersionDiff;
 pub use holder::Holder;
 pub use log::{Log, LogCursor, MemberLine};
 pub use record::Trusted;
+pub use retired::{RetiredComponents, RetiredPlugin};
 pub use trust::{Accepted, PluginTrust, TrustMode, component_dir};
 pub use users::{BrokenUser, Users};

@@ -1,6 +1,7 @@
 //! What is stored about the trusted version of a plugin.
 
-use portolan_consensus::documents::Document;
+use portolan_consensus::documents::{Document, list_in};
+use portolan_consensus::{Space, State};
 use portolan_sandbox::{Asks, Plugin, PluginKind, PluginState, PluginStatus};
 use portolan_types::{Message, now_ms};
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,12 @@ pub(crate) const PREFIX: &str = "trusted/";
 
 pub(crate) fn key(plugin: &str) -> String {
     format!("{PREFIX}{plugin}")
+}
+
+/// The readable trust records in a state, with the names of their plugins.
+pub(crate) fn records(state: &State) -> impl Iterator<Item = (String, Trusted)> {
+    let all = list_in(state, Space::Plugins, PREFIX);
+    all.filter_map(|(name, stored)| Some((name, stored.ok()?.document)))
 }
 
 /// The version of a plugin that the group trusts: the only one that runs under its name.

@@ -12,7 +12,7 @@ use crate::error::ShardsError;
 impl Balancer {
     /// The settings for automatic balancing of all clusters that have it, by `namespace/cluster`, as this
     /// member knows them.
-    pub async fn automatics(&self) -> Result<BTreeMap<String, Automatic>, ShardsError> {
+    async fn automatics(&self) -> Result<BTreeMap<String, Automatic>, ShardsError> {
         let mut automatics = BTreeMap::new();
         for cluster_ref in self.store.cluster_refs().await? {
             let stored = self.store.here(&cluster_ref).await?;

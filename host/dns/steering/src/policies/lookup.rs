@@ -111,7 +111,7 @@ impl Policies {
     ///
     /// # Errors
     /// If the store cannot be read.
-    pub async fn users(&self) -> Result<BTreeMap<ServiceName, ServicePolicy>, SteeringError> {
+    async fn users(&self) -> Result<BTreeMap<ServiceName, ServicePolicy>, SteeringError> {
         let services = self.store.load_services(Consistency::Stale).await?.into_iter();
         let services = services.map(|stored| stored.document);
         Ok(services.filter_map(|it| Some((it.name, it.policy?))).collect())

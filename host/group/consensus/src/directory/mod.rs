@@ -28,6 +28,9 @@ pub(crate) use group::Group;
 /// field.
 const FORMAT: u32 = 3;
 
+/// The folder of the checkpoint.
+pub(crate) const STATE: &str = "state";
+
 /// The content of `member.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemberFile {
@@ -194,12 +197,27 @@ impl DataDir {
     }
 
     pub(crate) fn state(&self) -> PathBuf {
-        self.path.join("state")
+        self.path.join(STATE)
     }
 
     /// The path of the file that records what the Raft log must contain.
     pub(crate) fn log_inventory(&self) -> PathBuf {
         self.path.join("log.json")
+    }
+
+    /// Copies `member.json` and the log from another data directory, as far as that has them.
+    pub(crate) fn copy_log_from(&self, other: &Path) -> std::io::Result<()> {
+        let there = |own: &Path| other.join(own.strip_prefix(&self.path).unwrap_or(own));
+        // The inventory goes first, so that it demands nothing that was written after the log was copied.
+        for file in [self.member_path(), self.log_inventory()] {
+            if there(&file).try_exists()? {
+                std::fs::copy(there(&file), file)?;
+            }
+        }
+        match there(&self.log()) {
+            log if log.try_exists()? => portolan_store::files::copy_directory(&log, &self.log()),
+            _ => Ok(()),
+        }
     }
 
     /// The directory of certificates; created if it does not exist.

@@ -4,7 +4,7 @@ pub(crate) mod envelope;
 pub(crate) mod journal;
 mod race;
 
-use portolan_store::{Consistency, Record, Revision, Space, Txn};
+use portolan_store::{Consistency, Record, Revision, Space, State, Txn};
 pub use portolan_types::Document;
 use portolan_types::Message;
 
@@ -93,9 +93,7 @@ impl Documents {
         consistency: Consistency,
     ) -> Result<Vec<(String, Result<Stored<D>, DocumentError>)>, DocumentError> {
         let state = self.member.state(consistency).await?;
-        let rest = |key: &str| key.strip_prefix(prefix).unwrap_or(key).to_owned();
-        let items = state.range(self.space, prefix, "");
-        Ok(items.map(|(key, record)| (rest(&key), stored(&key, &record))).collect())
+        Ok(list_in(&state, self.space, prefix).collect())
     }
 
     /// Lists the keys below `prefix`, without the prefix. Also returns the revision of the list, from which a watch can
@@ -121,6 +119,16 @@ impl Documents {
     pub async fn commit(&self, txn: Txn) -> Result<Revision, DocumentError> {
         Ok(self.member.txn(txn).await?.revision)
     }
+}
+
+/// Like [`Documents::list`], for a copy of the store.
+pub fn list_in<'a, D: Document>(
+    state: &'a State,
+    space: Space,
+    prefix: &'a str,
+) -> impl Iterator<Item = (String, Result<Stored<D>, DocumentError>)> {
+    let rows = state.range(space, prefix, "");
+    rows.map(|(key, record)| (key[prefix.len()..].to_owned(), stored(&key, &record)))
 }
 
 /// The revision of a document; zero if there is none.

@@ -164,7 +164,7 @@ impl Recovery {
 
 /// Applies all remaining log entries to `state`. That includes entries not known to be committed, because the lost
 /// majority may have committed them.
-async fn replay(log: &mut LogStore, state: &mut State) -> std::io::Result<()> {
+pub(super) async fn replay(log: &mut LogStore, state: &mut State) -> std::io::Result<()> {
     while let Some(last) = log.last().filter(|last| Some(*last) > state.applied) {
         let next = state.applied.map_or(0, |id| id.index + 1);
         let entries = log.limited_get_log_entries(next, next.max(last.index + 1));

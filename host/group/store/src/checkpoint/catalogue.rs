@@ -133,20 +133,6 @@ impl From<sled::Error> for CheckpointError {
     }
 }
 
-/// Copies the directory of the sled database with the checkpoint's metadata into another directory.
-pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => copy(&entry.path(), &target)?,
-            false => drop(fs::copy(entry.path(), target)?),
-        }
-    }
-    Ok(())
-}
-
 /// Removes files that sled was writing when a crash or a full disk interrupted it. sled takes such a file
 /// for its newest one, finds it damaged, and refuses to open.
 fn remove_unfinished(dir: &Path) -> io::Result<()> {

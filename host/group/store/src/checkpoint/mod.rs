@@ -21,9 +21,11 @@ use self::catalogue::{Catalogue, CatalogueEntry};
 pub use self::error::CheckpointError;
 use self::rows::{Extent, RowsFile};
 pub use self::thread::{CheckpointMetrics, Checkpointer};
+use crate::files::copy_directory;
 use crate::raft::LogId;
 use crate::replay::VoidOps;
 use crate::state::{Changes, State};
+use crate::types::{Record, Space};
 
 /// A rows file may grow by this much beyond twice the live data before it is rewritten.
 const SLACK: u64 = 1 << 20;
@@ -80,15 +82,20 @@ impl Checkpoint {
     /// The last log entry that the checkpoint in `root` reflects, if the checkpoint is intact. Nothing is written to
     /// the checkpoint's disk: sled opens a copy of the catalogue elsewhere.
     pub fn peek(root: &Path) -> Option<LogId> {
-        let read_copy = |place: PathBuf| {
-            let copy = tempfile::tempdir_in(place).ok()?;
-            catalogue::copy(&root.join(CATALOGUE), copy.path()).ok()?;
-            Catalogue::open(copy.path()).ok()?.read().ok()?
-        };
-        let places = [std::env::temp_dir(), "/dev/shm".into()];
-        let entry = places.into_iter().find_map(read_copy)?;
-        RowsFile::open(&rows_path(root, entry.file), entry.extent, |_, _, _| ()).ok()?;
-        entry.applied
+        read_rows(root, |_, _, _| ()).ok()?
+    }
+
+    /// The state in the checkpoint in `root`, which a running daemon may have open. The users' keys have no values, so
+    /// that this needs little memory beside that daemon.
+    pub fn read_documents(root: &Path) -> Result<State, CheckpointError> {
+        let mut state = State::default();
+        state.applied = read_rows(root, |space, key, mut record| {
+            if let (Space::User, Some(record)) = (space, &mut record) {
+                record.value.clear();
+            }
+            state.set(space, key.into(), record);
+        })?;
+        Ok(state)
     }
 
     /// Moves a damaged checkpoint into a new directory in `root`, and returns that directory.
@@ -192,6 +199,23 @@ impl Checkpoint {
         }
         Ok(())
     }
+}
+
+/// Passes each row of the checkpoint in `root` to `row`, and returns the last log entry that they reflect. It opens a
+/// copy of the catalogue, since sled locks and changes what it opens.
+fn read_rows(
+    root: &Path,
+    row: impl FnMut(Space, &str, Option<Record>),
+) -> Result<Option<LogId>, CheckpointError> {
+    let read_copy = |place: &Path| {
+        let copy = tempfile::tempdir_in(place)?;
+        copy_directory(&root.join(CATALOGUE), copy.path())?;
+        Catalogue::open(copy.path())?.read()
+    };
+    let entry = read_copy(&std::env::temp_dir()).or_else(|_| read_copy(Path::new("/dev/shm")))?;
+    let entry = entry.ok_or_else(|| CheckpointError::Catalogue("it is empty".into()))?;
+    RowsFile::open(&rows_path(root, entry.file), entry.extent, row)?;
+    Ok(entry.applied)
 }
 
 fn rows_path(root: &Path, number: u64) -> PathBuf {

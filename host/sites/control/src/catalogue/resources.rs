@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{PutDocument as _, Stored};
-use portolan_consensus::{Revision, Space, Txn};
+use portolan_consensus::documents::{PutDocument as _, Stored, list_in};
+use portolan_consensus::{Revision, Space, State, Txn};
 use portolan_keyring::{Sealed, Secrets};
 use portolan_sandbox::Plugin;
 use portolan_site_model::{
@@ -245,13 +245,9 @@ impl Resources<'_> {
 
     /// Lists the plugins that site resources use, as pairs of the plugin's name and a description of the resource for
     /// messages.
-    pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, SitesError> {
-        let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
-        Ok(all
-            .into_iter()
-            .map(|it| it.document.resource)
-            .map(|it| (it.plugin, user(&it.name)))
-            .collect())
+    pub fn plugin_users(state: &State) -> Result<Vec<(String, Message)>, SitesError> {
+        let all = list_in::<SealedResource>(state, SPACE, SealedResource::KEYS);
+        all.map(|(name, it)| Ok((it?.document.resource.plugin, user(&name)))).collect()
     }
 
     /// Checks whether the site resources that use a plugin would work with `version` of it. Makes no network request.

@@ -24,7 +24,8 @@ impl ConditionSource for PluginTrust {
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let is_new = |name: &str| {
-            self.record(name).is_some_and(|it| age_ms(it.at_ms, now_ms()) < SPREADS_MS)
+            self.is_succeeded(name)
+                || self.record(name).is_some_and(|it| age_ms(it.at_ms, now_ms()) < SPREADS_MS)
         };
         let facts = self.list().await.into_iter().map(|status| PluginFact {
             is_spare: self.is_spare(&status),
@@ -32,8 +33,12 @@ impl ConditionSource for PluginTrust {
             ..status.into()
         });
         let installed: Vec<PluginFact> = facts.collect();
-        let failed = failed(member, &installed).into_iter().collect();
-        Ok((installed, failed))
+        let retired = self.retired_in_use(installed.iter().map(|it| it.name.as_str())).await;
+        let mut troubles = failed(member, &installed);
+        troubles.retain(|it| retired.iter().all(|plugin| plugin.name != it.subject));
+        let kind = TroubleKind::PluginRetired;
+        troubles.extend(retired.iter().map(|it| Trouble::new(kind, &it.name, it.explain())));
+        Ok((installed, troubles.into_iter().collect()))
     }
 }
 
@@ -55,7 +60,8 @@ pub struct PluginFact {
     /// Whether the plugin is bundled with the program and unused.
     #[serde(default)]
     is_spare: bool,
-    /// Whether the group trusted a version of this plugin within the last few seconds.
+    /// Whether the group trusted a version of this plugin within the last few seconds, or will trust this one once all
+    /// members are upgraded.
     #[serde(default)]
     is_new: bool,
 }

@@ -1,17 +1,21 @@
 //! Checks webhooks against the notifier plugins that they use.
 
 use portolan_alerts::{Webhook, WebhookError};
-use portolan_consensus::Consistency;
+use portolan_consensus::documents::{DocumentError, list_in};
+use portolan_consensus::{ClusterKey, Consistency, State};
 use portolan_sandbox::Plugin;
 use portolan_types::{Message, ToMessage as _, message};
 
-use super::{PREFIX, Webhooks};
+use super::{PREFIX, SPACE, SealedWebhook, Webhooks};
 use crate::error::WebhooksError;
 
 impl Webhooks {
     /// For each webhook that uses a plugin, the plugin's name and a description such as `the webhook ops`.
-    pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, WebhooksError> {
-        let webhooks = self.load_readable().await?;
+    pub fn plugin_users(
+        state: &State,
+        key: Option<&ClusterKey>,
+    ) -> Result<Vec<(String, Message)>, WebhooksError> {
+        let webhooks = readable(state, key)?;
         let users = webhooks.iter().filter_map(|webhook| {
             let plugin = &webhook.binding()?.plugin;
             Some((plugin.clone(), user(webhook)))
@@ -26,7 +30,8 @@ impl Webhooks {
         version: &Plugin,
     ) -> Result<Vec<(Message, Message)>, WebhooksError> {
         let mut broken = Vec::new();
-        for webhook in self.load_readable().await? {
+        let state = self.member.state(Consistency::Stale).await.map_err(DocumentError::from)?;
+        for webhook in readable(&state, self.member.cluster_key().as_ref())? {
             let is_user = webhook.binding().is_some_and(|it| it.plugin == version.manifest().name);
             if is_user && let Err(error) = self.sender.check(&webhook, Some(version)).await {
                 broken.push((user(&webhook), error.to_message()));
@@ -49,14 +54,14 @@ impl Webhooks {
         let refusal = |reason| WebhookError::new("plugin", reason).into();
         self.adopter.adopt(&binding.plugin, &user(webhook), refusal).await
     }
+}
 
-    /// Loads all webhooks except those encrypted with another cluster key. Such a webhook cannot send anything, so it
-    /// must not block changes to a plugin.
-    async fn load_readable(&self) -> Result<Vec<Webhook>, WebhooksError> {
-        let stored = self.documents.list(PREFIX, Consistency::Stale).await?;
-        let opened = stored.into_iter().map(|(name, it)| self.open(&name, &it?.document));
-        opened.filter(|it| !matches!(it, Err(WebhooksError::OtherKey(_)))).collect()
-    }
+/// Loads all webhooks except those encrypted with another cluster key. Such a webhook cannot send anything, so it
+/// must not block changes to a plugin.
+fn readable(state: &State, key: Option<&ClusterKey>) -> Result<Vec<Webhook>, WebhooksError> {
+    let stored = list_in::<SealedWebhook>(state, SPACE, PREFIX);
+    let opened = stored.map(|(name, it)| it?.document.open(&name, key));
+    opened.filter(|it| !matches!(it, Err(WebhooksError::OtherKey(_)))).collect()
 }
 
 fn user(webhook: &Webhook) -> Message {

@@ -67,6 +67,14 @@ impl File {
         }
     }
 
+    /// The name of the file's plugin, if the file does not run because its interface is retired.
+    pub(super) fn retired_name(&self) -> Option<&str> {
+        match &self.error {
+            Some(LoadError::RetiredInterface { name, .. }) if !name.is_empty() => Some(name),
+            _ => None,
+        }
+    }
+
     fn has_loaded(&self, digest: &str) -> bool {
         let loaded = self.loaded.as_ref();
         loaded.is_some_and(|it| it.plugin.digest() == digest)
@@ -191,7 +199,7 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
 pub(super) fn provide(files: &BTreeMap<String, File>, plugin: &str) -> bool {
     let named = files.get(&format!("{plugin}.{EXTENSION}"));
     named.is_some_and(|file| file.error.is_some())
-        || files.values().any(|file| file.claim(plugin).is_some())
+        || files.values().any(|it| it.claim(plugin).is_some() || it.retired_name() == Some(plugin))
 }
 
 /// Finds the plugin version with this digest among those loaded from `files`.

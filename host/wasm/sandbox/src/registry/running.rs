@@ -35,6 +35,9 @@ impl Plugins {
         if let Some(plugin) = self.get(name) {
             return Ok(plugin);
         }
+        if let Some(reason) = self.retirement(name) {
+            return Err(Absence::Broken(reason));
+        }
         let known = self.list();
         let own = || known.iter().filter(|it| it.name == name);
         let absence = match own().find_map(|it| it.compiling_ms) {

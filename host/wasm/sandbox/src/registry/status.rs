@@ -188,8 +188,9 @@ impl PluginStatus {
         let last_failures = plugin.map(|plugin| plugin.inner.failures.last());
         let open_breakers = plugin.map(|plugin| plugin.inner.breakers.open(Instant::now()));
         let error = file.error.as_ref().or(lost_to.as_ref());
+        let name = manifest.map(|m| m.name.as_str()).or(file.retired_name());
         Self {
-            name: manifest.map(|m| m.name.clone()).or(stem).unwrap_or_default(),
+            name: name.map(str::to_owned).or(stem).unwrap_or_default(),
             version: manifest.map(|m| m.version.clone()),
             description: manifest.map(|m| m.description.clone()),
             provenance: manifest.map(|m| m.provenance()).unwrap_or_default(),
