@@ -5,6 +5,7 @@
 
 mod data;
 mod older;
+mod retired;
 mod rolling;
 
 use std::collections::BTreeMap;

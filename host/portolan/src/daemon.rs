@@ -242,7 +242,7 @@ async fn start(
         limits: config.limits.clone(),
         tls,
         registry: registry.clone(),
-        awaits_level_check: false,
+        awaits_level_check: true,
     };
     // Loading the member's data blocks its thread. Do it on this thread, not on the store's runtime, which must stay
     // free to tell HTTP clients that the daemon is starting.
@@ -321,6 +321,7 @@ async fn start(
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     }));
+    trust.guard_feature_level();
 
     let domains = Domains {
         api_certificate,

@@ -53,7 +53,8 @@ fn complaint(member: &Daemon) -> Option<String> {
 }
 
 fn assert_named(text: &str, user: &str) {
-    for part in ["the plugin digitalocean", user, "@0.2.0", "portolan plugin wit records-provider"] {
+    for part in ["the plugin digitalocean", user, "@0.2.0", "portolan plugin wit records-provider"]
+    {
         assert!(text.contains(part), "{part} in {text}");
     }
 }
@@ -67,7 +68,8 @@ async fn retirement(client: &Client) -> Option<String> {
 }
 
 async fn reported(client: &Client) -> String {
-    eventually("the plugin is reported", async || retirement(client).await.ok_or("no trouble")).await
+    eventually("the plugin is reported", async || retirement(client).await.ok_or("no trouble"))
+        .await
 }
 
 async fn level(client: &Client) -> Value {

@@ -180,7 +180,6 @@ status-plan-site-paused-until-portolan = 站点 { $site } 的计划 { $id } 已�
 status-plan-site-waits-portolan-site = 站点 { $site } 的计划 { $id } 等待审批（`portolan site plan approve { $id }`）：{ $question }
 status-plan-takes-site-out-service = 计划 { $id } 下线站点 { $site }
 status-plugin-differs-between-members = 各成员的插件 { $name } 不一致：{ $parts }；请在所有成员上放置相同的文件
-status-plugin-needs-release-all-members = `plugin` 要求所有成员都运行此版本；请完成升级后重试
 status-provider-gets-no-new-credentials = 服务商 { $binding } 在成员 { $member } 上无法获得新的凭据：{ $fault }
 status-raft-heartbeat-ms-raft-election = raft.heartbeat_ms = { $heartbeat_ms } 和 raft.election_ms = [{ $low }, { $high }]
 status-raft-profile-wan-neither-raft = raft.profile = "wan"（且不设置 raft.heartbeat_ms 和 raft.election_ms）

@@ -103,7 +103,6 @@ site-member-leads-leader = 成员 { $leader } 是 Leader
 site-member-not-said-whether-can = 成员 { $id } 尚未答复能否做到
 site-missing-window = 不能为空：重复的时间窗口必须有结束时间
 site-more-differences = 另有 { $more } 处差异
-site-moving-sites-needs-all-members = 切换站点需要先升级所有成员
 site-must-be-one-of = 必须是 { $methods } 之一
 site-must-five-fields = 必须有五个字段：分、时、日、月、星期
 site-must-letters-digits = 必须由 1 到 { $max_name_bytes } 个字母、数字、`-`、`_` 或 `.` 组成

@@ -19,7 +19,6 @@ incident-stranded = 没有健康站点可用的服务：{ $stranded } 个
 span-hours = { $hours } 小时 { $minutes } 分
 span-minutes = { $minutes } 分 { $seconds } 秒
 span-seconds = { $seconds } 秒
-status-field-needs-release = 该 `{ $field }` 要求所有成员都运行当前版本；请完成升级后重试
 status-webhook-failing = { $reason }；请修正后运行 `portolan webhook test { $name }`
 timeline-and-more-alike = { $text }（另有 { $count } 条同类事件）
 timeline-and-others = 等

@@ -74,7 +74,8 @@ impl Member {
 
     /// The reason of the [check](Self::check_before_raising_level), if this member leads and nothing else keeps the
     /// feature level from rising.
-    pub fn level_objection(&self) -> Option<Message> {
+    #[cfg(test)]
+    pub(super) fn level_objection(&self) -> Option<Message> {
         self.0.upgrade.check.objection.lock().clone()
     }
 
