@@ -49,7 +49,6 @@ const ANSWERS: [&str; 30] = [
     "/api/v1/dns/providers",
     "/api/v1/dns/services",
     "/api/v1/dns/sites",
-    "/api/v1/dns/webhooks",
     "/api/v1/dns/zones/example.com/records",
     "/api/v1/dns/zones/example.test/dnssec",
     "/api/v1/dns/zones/example.test/history",
@@ -69,6 +68,7 @@ const ANSWERS: [&str; 30] = [
     "/api/v1/site-plans",
     "/api/v1/site-resources",
     "/api/v1/site-windows",
+    "/api/v1/webhooks",
 ];
 
 /// Fields that depend on more than the document: on what members observe, on their options, or on the time.
@@ -157,7 +157,8 @@ async fn answers(release: &Path, paths: &[&str], token: &str) -> BTreeMap<String
     let client = daemon.client();
     let mut answers = BTreeMap::new();
     for path in paths {
-        let reply = client.get(path).await;
+        // The fixtures up to 0.5.0 have the webhooks under their former route.
+        let reply = client.get(&path.replace("/dns/webhooks", "/webhooks")).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.complaint());
         let mut answer = reply.json();
         drop_fields(&mut answer, &OBSERVED);

@@ -1004,3 +1004,4 @@ verify-signatures-misdated = { $server } 上 { $zone } 的签名已过期或尚�
 import-json-many-values = 此 JSON 的某一部分所含的值远多于记录集应有的数量
 service-not-published = 它的记录目前还不能全部发布：{ $reason }
 adopt-site-left-behind = 站点 { $site } 不再是此域名的服务器，但仍然存在；如果没有其他用途，请用 `portolan site delete { $site }` 删除它
+networks-row-not-decoded = 它既不是 UTF-8，也不是 UTF-16；请将文件另存为 UTF-8

@@ -269,18 +269,12 @@ fn has_tests_for_its_defences(page: &str) {
 }
 
 #[test]
-fn each_release_leaves_its_changes_of_behaviour_to_the_upgrade_guide() {
+fn each_release_begins_with_its_upgrade_steps() {
     let changelog = fs::read_to_string(root().join("CHANGELOG.md")).unwrap();
     let releases = Vec::from_iter(changelog.split("\n## ").skip(1));
     for release in &releases[..releases.len() - 1] {
         let name = release.lines().next().unwrap();
-        assert!(
-            release.contains("(docs/upgrade.md#from-"),
-            "{name} does not lead to its part of the guide"
-        );
-        let is_own_list = |heading: &String| {
-            ["upgrad", "changed", "breaking"].iter().any(|it| heading.contains(it))
-        };
-        assert!(!anchors(release).iter().any(is_own_list), "{name} has a list of its own");
+        let first = release.split("\n### ").nth(1).unwrap_or_default();
+        assert!(first.starts_with("Upgrade from "), "{name} does not begin with its steps");
     }
 }

@@ -60,8 +60,8 @@ async fn bind_ali(client: &Client, api: &str, server: &str) {
 #[rustfmt::skip]
 fn webhooks(chat: &str) -> [(&'static str, Value); 2] {
     [
-        ("dns/webhooks/ops", json!({"url": chat, "allow_private": true, "format": "slack", "kinds": ["site-down"]})),
-        ("dns/webhooks/robot", json!({
+        ("webhooks/ops", json!({"url": chat, "allow_private": true, "format": "slack", "kinds": ["site-down"]})),
+        ("webhooks/robot", json!({
             "plugin": "wecom", "hosts": [NOBODY], "kinds": ["backup-failed"],
             "settings": {"endpoint": NOBODY}, "credentials": {"key": "a-key"},
         })),
@@ -148,7 +148,7 @@ pub(super) async fn steer(group: &mut Cluster) {
 
 /// Nobody listens at the address of the webhook `robot`.
 pub(super) async fn fail_a_delivery(client: &Client) {
-    client.send_json("POST", "/api/v1/dns/webhooks/robot/test", &Value::Null).await;
+    client.send_json("POST", "/api/v1/webhooks/robot/test", &Value::Null).await;
     shows(client, "status", "webhook-failing").await;
 }
 
