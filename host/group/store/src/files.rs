@@ -54,13 +54,13 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
 
 /// Copies a directory with all that is in it.
 pub fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
+    std::fs::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         match entry.file_type()?.is_dir() {
             true => copy_directory(&entry.path(), &target)?,
-            false => drop(fs::copy(entry.path(), target)?),
+            false => drop(std::fs::copy(entry.path(), target)?),
         }
     }
     Ok(())
