@@ -47,7 +47,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     room::make_room(&dir)?;
     // From here on, the daemon's listener can speak TLS.
     options.tls.open(&dir.tls()?)?;
-    let mut group = identify(dir, &options).await?;
+    let mut group = identify(dir, &options, &versions).await?;
     group.versions = versions;
     let group = Arc::new(group);
     // Check that this daemon supports the group's data formats before opening the log. An older daemon would mistake a
@@ -208,7 +208,11 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
 }
 
 /// Reads this member's identity from its directory, or creates one according to the start mode.
-async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> {
+async fn identify(
+    dir: DataDir,
+    options: &Options,
+    versions: &Versions,
+) -> Result<Group, StartError> {
     if let Some(file) = dir.read_member()? {
         if let Some(wanted) = options.id.filter(|wanted| *wanted != file.id) {
             let path = dir.path().to_path_buf();
@@ -231,7 +235,7 @@ async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> 
             tracing::info!(id, "standing by for a group to add this member");
             Ok(group)
         }
-        StartMode::Join(addresses) => join::ask_to_join(dir, options, addresses).await,
+        StartMode::Join(addresses) => join::ask_to_join(dir, options, versions, addresses).await,
         StartMode::Invited(invitation) => invitation::join(dir, options, invitation).await,
     }
 }

@@ -11,6 +11,7 @@ use crate::error::{Error, StartError};
 use crate::member::{Member, WeakMember};
 use crate::options::Options;
 use crate::peers::{Forward, Join, Link, LinkError, PullSnapshot};
+use crate::upgrade::Versions;
 
 type PullError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -31,6 +32,7 @@ const VOTER_TIMEOUT: Duration = Duration::from_secs(65);
 pub(crate) async fn ask_to_join(
     dir: DataDir,
     options: &Options,
+    versions: &Versions,
     addresses: &[String],
 ) -> Result<Group, StartError> {
     // A member that is reached over TLS needs a certificate, which only an invitation provides.
@@ -46,7 +48,7 @@ pub(crate) async fn ask_to_join(
     };
     for attempt in 0u32.. {
         for addr in addresses {
-            let link = Link::to(addr);
+            let link = Link::to(addr).running(versions);
             let answer = link.call(&join, ASK_TIMEOUT).await;
             if let Some(reason) = link.refusal() {
                 return Err(StartError::NotInvited { addr: addr.clone(), reason });

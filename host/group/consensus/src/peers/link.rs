@@ -19,6 +19,7 @@ use crate::directory::Group;
 use crate::error::Error;
 use crate::monitor::telemetry::Telemetry;
 use crate::transport::{PeerAddress, Rate, dial, within};
+use crate::upgrade::Versions;
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -93,6 +94,13 @@ impl Link {
         self.hello.from = Some(PeerIdentity { id: group.id, addr: group.advertise.clone() });
         self.hello.versions = group.versions.clone();
         self.tls = Some(group.tls.clone());
+        self
+    }
+
+    /// Makes the greeting name these versions, for a daemon that belongs to no group.
+    #[must_use]
+    pub(crate) fn running(mut self, versions: &Versions) -> Self {
+        self.hello.versions = versions.clone();
         self
     }
 
