@@ -28,7 +28,7 @@ def base(plugin):
 def test_only_one_request_that_names_the_record_is_sent(base, kind):
     class Sloppy(base.Vendor):
         ENDPOINT, CREDENTIALS, commit = "", {}, MagicMock()
-        authenticate = configure_parser = create_record = delete_record = get_nameservers = None
+        authenticate = configure_parser = create_record = delete_record = get_ns_domains = None
 
         def update_record(self, *_):
             UPDATES[kind](self)
