@@ -130,7 +130,8 @@ async fn keep_asking(plugin: Plugin, stop: tokio::sync::watch::Receiver<bool>) -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
-    let sandbox = sandbox(options());
+    // One copy to the host may be as large as a result, so `big-call` has to exceed that limit, too.
+    let sandbox = sandbox(SandboxOptions { result_bytes: 1 << 20, ..options() });
     let kind = load(&sandbox, "kind").await;
     let hostile = load(&sandbox, "hostile").await.dns(grants(json!([])));
     type Expected = fn(&CallError) -> bool;
