@@ -144,7 +144,7 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     shop.group.restart_all().await;
     shop.run("dns service report shop --demand CT=400").await;
     shop.answers(CU, SH).await;
-    let events = shop.run("timeline --kind line").await;
+    let events = shop.get("dns/events").await.to_string();
     assert_eq!(
         events.matches("CU (ipv4) goes from").count(),
         2,

@@ -114,7 +114,11 @@ async fn shop() -> Scene {
 #[tokio::test]
 async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let scene = shop().await;
-    let listed = scene.shows("site list", "192.0.2.2 unchecked").await;
+    let listed = scene.shows("site list", "bj in service CU").await;
+    assert!(
+        listed.contains("192.0.2.1  unchecked") && listed.contains("192.0.2.2  unchecked"),
+        "{listed}"
+    );
     assert!(has_row(&listed, "SITE STATE LINES"), "{listed}");
     assert!(has_row(&listed, "sh in service CT, default"), "{listed}");
     let shown = scene.shows("dns service show shop", "CT ipv4 sh").await;
@@ -143,7 +147,11 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let listed = scene.portolan("dns service list").await.done();
     assert!(has_row(&listed, "shop www.example.com A 600 all sites ali CT bj,"), "{listed}");
     for kind in ["site", "line"] {
-        scene.shows(&format!("timeline --kind {kind}"), &format!("Z {kind} ")).await;
+        eventually(&format!("the timeline has an entry of the kind {kind}"), async || {
+            let entries = scene.portolan("timeline").await.done();
+            entries.contains(&format!("Z {kind} ")).ok_or(entries)
+        })
+        .await;
     }
     let history = eventually("the history tells of the change", async || {
         let history = scene.portolan("dns zone history example.com --sent").await.done();
