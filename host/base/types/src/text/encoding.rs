@@ -21,7 +21,8 @@ pub(crate) fn of_table(bytes: &[u8]) -> &'static Encoding {
     let sample = &bytes[..bytes.len().min(Encoding::ascii_valid_up_to(bytes) + SAMPLE_BYTES)];
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(sample, sample.len() == bytes.len());
-    if detector.guess(Some(b"cn"), Utf8Detection::Allow) == GBK { GBK } else { UTF_8 }
+    // With the domain `cn` as a hint, the detector would take Latin-1 and damaged UTF-8 for GBK.
+    if detector.guess(None, Utf8Detection::Allow) == GBK { GBK } else { UTF_8 }
 }
 
 /// The number of the first line that has `character`.

@@ -202,7 +202,8 @@ mod tests {
         };
         // In a request that changes a shard, null means "unchanged", except for the availability zone, where it means
         // "none".
-        let mut body = json!({"draining": false, "weight": null, "labels": null});
+        let mut body =
+            json!({"draining": false, "weight": null, "labels": null, "accept_loss": false});
         assert_eq!(json!(attributes.body(None)), body);
         attributes.zone = Some(String::new());
         body["zone"] = Value::Null;
