@@ -253,7 +253,7 @@ fn rows_are_not_overwritten_while_a_failed_write_may_have_entered_them() {
             living.state.clone()
         };
         let entered = fail("one");
-        catalogue::copy(&moved, &first).unwrap();
+        crate::files::copy_directory(&moved, &first).unwrap();
         fail("two");
         // Simulate a crash that loses the second attempt's write of the checkpoint's metadata.
         fs::rename(first, root.join(CATALOGUE)).unwrap();
