@@ -109,10 +109,10 @@ struct Contents {
     rows: Rows,
     /// What the API answered, by path.
     answers: BTreeMap<String, Value>,
-    /// The token of the client `ci`.
-    token: String,
+    /// The token of the client `ci`. The first release had no tokens, no invitations, and no way to list its rows.
+    token: Option<String>,
     /// As an operator may have noted it down.
-    invitation: String,
+    invitation: Option<String>,
 }
 
 fn unpack(release: &Path, data: &Path) {
@@ -148,7 +148,7 @@ async fn rows(release: &Path) -> Rows {
 }
 
 /// What a daemon answers at these paths that starts in this data directory.
-async fn answers(release: &Path, paths: &[&str], token: &str) -> BTreeMap<String, Value> {
+async fn answers(release: &Path, paths: &[&str], token: Option<&str>) -> BTreeMap<String, Value> {
     let home = TempDir::new().unwrap();
     let daemon = Daemon::new(home.path(), 1).plugins(&built_plugins());
     let mut daemon = daemon.with_dns();
@@ -166,13 +166,15 @@ async fn answers(release: &Path, paths: &[&str], token: &str) -> BTreeMap<String
     }
     let key = client.get("/api/v1/key").await.json();
     assert_eq!(key["locked"], json!([]), "the cluster key opens all");
-    let holder = client.with_token(token);
-    eventually("the token is known", async || {
-        let me = holder.send("GET", "/api/v1/access/me", &[], "").await?;
-        let is_known = me.json()["name"] == "ci";
-        is_known.then_some(()).ok_or(me.body)
-    })
-    .await;
+    if let Some(token) = token {
+        let holder = client.with_token(token);
+        eventually("the token is known", async || {
+            let me = holder.send("GET", "/api/v1/access/me", &[], "").await?;
+            let is_known = me.json()["name"] == "ci";
+            is_known.then_some(()).ok_or(me.body)
+        })
+        .await;
+    }
     eventually("the embedded DNS server answers", async || {
         let found = dig(daemon.dns_address(), "www.example.test", "A");
         let is_right = found == ["192.0.2.1"];
@@ -264,9 +266,11 @@ async fn the_data_of_every_release_is_read() {
             assert_eq!(rows[LEVEL_ROW].1, *created, "the level was raised, not lost");
         }
         let paths: Vec<&str> = contents.answers.keys().map(String::as_str).collect();
-        let answers = answers(&release, &paths, &contents.token).await;
+        let answers = answers(&release, &paths, contents.token.as_deref()).await;
         check(&answers, &contents.answers, &release);
-        contents.invitation.parse::<Invitation>().unwrap();
+        if let Some(invitation) = contents.invitation {
+            invitation.parse::<Invitation>().unwrap();
+        }
     }
 }
 
@@ -307,8 +311,8 @@ async fn this_release_has_fixtures_of_its_data() {
     let home = TempDir::new().unwrap();
     let kept = data::leave(&home.path().join(DATA)).await;
     // What differs between two starts is no document.
-    let once = answers(home.path(), &ANSWERS, &kept.token).await;
-    let mut again = answers(home.path(), &ANSWERS, &kept.token).await;
+    let once = answers(home.path(), &ANSWERS, Some(&kept.token)).await;
+    let mut again = answers(home.path(), &ANSWERS, Some(&kept.token)).await;
     for (path, answer) in &mut again {
         // The audit gets the test's own read of all keys a moment later, so an answer may or may not have it.
         for list in
@@ -325,8 +329,8 @@ async fn this_release_has_fixtures_of_its_data() {
     let contents = Contents {
         rows: rows(home.path()).await,
         answers: again,
-        token: kept.token,
-        invitation: kept.invitation,
+        token: Some(kept.token),
+        invitation: Some(kept.invitation),
     };
     let has = |kind: &str| contents.rows.keys().any(|key| key.starts_with(kind));
     let missing = Vec::from_iter(data::KINDS.split_whitespace().filter(|kind| !has(kind)));
