@@ -67,6 +67,8 @@ pub(crate) fn users_in(
     }
     Webhooks::plugin_users(state, key).map_err(failed)?.into_iter().for_each(&mut add);
     Resources::plugin_users(state).map_err(failed)?.into_iter().for_each(add);
+    // The embedded DNS server is bound like a plugin, but is none.
+    users.remove(portolan_nameserver::PLUGIN);
     Ok(users)
 }
 

@@ -14,12 +14,18 @@ use super::{FIXTURES, unpack};
 use crate::access::ran;
 use crate::dns_vendors::Steered;
 
-const NO_RESOLVER: &str = "verify.resolvers = [\"127.0.0.1:1\"]\n";
 const RECORD: &str = "trusted/digitalocean";
+
+/// A member whose configuration names its data directory, for `config check`.
+fn member(home: &Path) -> Daemon {
+    let member = Daemon::new(home, 1);
+    let config = format!("data = {}\nverify.resolvers = [\"127.0.0.1:1\"]", json!(member.data()));
+    member.config(&config)
+}
 
 /// A member of 0.5.0, not started.
 fn old_member(home: &Path) -> Daemon {
-    let member = Daemon::new(home, 1).config(NO_RESOLVER);
+    let member = member(home);
     unpack(&Path::new(FIXTURES).join("0.5.0"), member.data());
     member
 }
@@ -163,7 +169,7 @@ async fn a_site_is_not_called_safe_without_the_plugin_of_its_names() {
     let file = directory.path().join("ours.wasm");
     fs::copy(built_plugins().join("digitalocean.wasm"), &file).unwrap();
     let config = format!("plugins = {}\nplugins_trust = \"directory\"", json!(directory.path()));
-    let mut member = Daemon::new(home.path(), 1).config(NO_RESOLVER).config(&config);
+    let mut member = member(home.path()).config(&config);
     member.start_ready().await;
     let (client, vendor) = (member.client(), Front::start(DigitalOcean::new()).await);
     let _steered = Steered::start(&client, &vendor).await;
