@@ -201,7 +201,13 @@ impl Redis {
         }
         // Redis is told at the target, which would otherwise begin again.
         let cancel = ["CLUSTER", "MIGRATION", "CANCEL", "ID", &running.id];
-        self.ask::<u64>(&transfer.target, &cancel).await.map(|cancelled| cancelled > 0)
+        let is_cancelled = self.ask::<u64>(&transfer.target, &cancel).await? > 0;
+        if is_cancelled {
+            // The source keeps its failed half of the task, and refuses to move those slots key by key. A source that
+            // does not answer is no reason to fail the cancel.
+            let _ = self.execute(&transfer.source, &cancel).await;
+        }
+        Ok(is_cancelled)
     }
 }
 
