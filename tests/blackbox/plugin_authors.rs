@@ -228,7 +228,7 @@ async fn every_command_refuses_a_plugin_for_an_earlier_world_with_the_remedy() {
         format!("plugin install {old}"),
         format!("plugin pack {module} --manifest {manifest}"),
     ] {
-        let said = ran(&line, &[("PORTOLAN_SERVER", &member.address())]).await.refused();
+        let said = ran(&line, &[("PORTOLAN_SERVER", &member.address())]).await.complaint();
         for part in ["dns-provider@0.2.0", "plugin wit dns-provider`", "dns-provider@0.3.0"] {
             assert!(said.contains(part), "{line}: {said}");
         }
