@@ -17,15 +17,16 @@ use crate::dns_vendors::Steered;
 const RECORD: &str = "trusted/digitalocean";
 
 /// A member whose configuration names its data directory, for `config check`.
-fn member(home: &Path) -> Daemon {
+fn member(home: &Path, more: &str) -> Daemon {
     let member = Daemon::new(home, 1);
-    let config = format!("data = {}\nverify.resolvers = [\"127.0.0.1:1\"]", json!(member.data()));
+    let config =
+        format!("data = {}\nverify.resolvers = [\"127.0.0.1:1\"]\n{more}", json!(member.data()));
     member.config(&config)
 }
 
 /// A member of 0.5.0, not started.
-fn old_member(home: &Path) -> Daemon {
-    let member = member(home);
+fn old_member(home: &Path, more: &str) -> Daemon {
+    let member = member(home, more);
     unpack(&Path::new(FIXTURES).join("0.5.0"), member.data());
     member
 }
@@ -93,7 +94,7 @@ async fn level_rises(client: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_included_plugin_is_replaced_and_an_installed_one_goes_on() {
     let home = TempDir::new().unwrap();
-    let mut member = old_member(home.path());
+    let mut member = old_member(home.path(), "");
     let stored = files(&member.data().join("plugins"));
     assert_eq!(complaint(&member), None);
     member.start_ready().await;
@@ -118,7 +119,7 @@ async fn an_included_plugin_is_replaced_and_an_installed_one_goes_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pinned_plugin_is_named_and_holds_the_level_until_it_is_rebuilt() {
     let home = TempDir::new().unwrap();
-    let mut member = old_member(home.path());
+    let mut member = old_member(home.path(), "");
     pin(&member).await;
     let component = old_component(&member);
     assert_named(&complaint(&member).unwrap(), "the provider ocean");
@@ -153,10 +154,10 @@ async fn neither_a_required_signature_nor_a_file_is_overruled() {
     let keygen = format!("plugin keygen {} --json", homes[0].path().join("key").display());
     let key = ran(&keygen, &[]).await.json()["public_key"].take();
     let signed = format!("plugins_keys = [{key}]\nplugins_require_signature = true");
-    assert_named(&complaint(&old_member(homes[0].path()).config(&signed)).unwrap(), "ocean");
+    assert_named(&complaint(&old_member(homes[0].path(), &signed)).unwrap(), "ocean");
 
     let files = format!("plugins = {}", json!(directory.path()));
-    let mut member = old_member(homes[1].path()).config(&files);
+    let mut member = old_member(homes[1].path(), &files);
     fs::copy(old_component(&member), directory.path().join("our-fork.wasm")).unwrap();
     assert_named(&complaint(&member).unwrap(), "ocean");
     member.start_ready().await;
@@ -169,7 +170,7 @@ async fn a_site_is_not_called_safe_without_the_plugin_of_its_names() {
     let file = directory.path().join("ours.wasm");
     fs::copy(built_plugins().join("digitalocean.wasm"), &file).unwrap();
     let config = format!("plugins = {}\nplugins_trust = \"directory\"", json!(directory.path()));
-    let mut member = member(home.path()).config(&config);
+    let mut member = member(home.path(), &config);
     member.start_ready().await;
     let (client, vendor) = (member.client(), Front::start(DigitalOcean::new()).await);
     let _steered = Steered::start(&client, &vendor).await;
@@ -181,7 +182,7 @@ async fn a_site_is_not_called_safe_without_the_plugin_of_its_names() {
     .await;
 
     member.stop().await;
-    fs::copy(old_component(&old_member(old.path())), &file).unwrap();
+    fs::copy(old_component(&old_member(old.path(), "")), &file).unwrap();
     assert_named(&complaint(&member).unwrap(), "the provider vendor");
     member.start_ready().await;
     assert_named(&reported(&client).await, "the provider vendor");
