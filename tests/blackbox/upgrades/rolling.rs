@@ -50,6 +50,18 @@ async fn done(client: &Client, method: &str, path: &str, body: &Value) -> Value 
     .await
 }
 
+/// Gives a zone of the embedded server a record, and has the leader make its keys.
+async fn sign(client: &Client, zone: &str) {
+    let record = json!({"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.0"]});
+    done(client, "PUT", &format!("dns/zones/{zone}/records"), &json!({"records": [record]})).await;
+    let path = format!("/api/v1/dns/zones/{zone}/dnssec");
+    eventually(&format!("{zone} is served, and gets keys"), async || {
+        let reply = client.put(&path, &json!({"parent_servers": ["127.0.0.1:1"]})).await;
+        (200..300).contains(&reply.status).then_some(()).ok_or(reply.complaint())
+    })
+    .await;
+}
+
 impl Group {
     async fn start(program: &Path, is_secure: bool) -> Self {
         let home = TempDir::new().unwrap();
@@ -190,8 +202,7 @@ async fn roll(is_secure: bool) {
     let clients = group.clients();
     let provider = json!({"plugin": "local", "zones": ["example.test", "later.test"]});
     done(&clients[0], "PUT", "dns/providers/here", &provider).await;
-    let signing = json!({"parent_servers": ["127.0.0.1:1"]});
-    done(&clients[0], "PUT", "dns/zones/example.test/dnssec", &signing).await;
+    sign(&clients[0], "example.test").await;
     let name_server = NameServer::knot().await;
     let mut steered = Steered::start(&clients[0], &name_server).await;
     let token = json!({"name": "ci", "role": "reader"});
@@ -212,7 +223,7 @@ async fn roll(is_secure: bool) {
         let world = if *program == new { "dns-provider@0.3.0" } else { "dns-provider@0.2.0" };
         group.fails_over(index as u64 + 1, world, &mut steered).await;
         if step == 0 {
-            done(&clients[0], "PUT", "dns/zones/later.test/dnssec", &signing).await;
+            sign(&clients[0], "later.test").await;
         }
         group.signs("example.test").await;
         group.signs("later.test").await;
