@@ -319,7 +319,7 @@ async fn every_failure_of_steering_is_a_sentence_and_has_its_exit_code() {
         let ran = scene.portolan(line).await;
         assert_eq!(ran.code, Some(2), "{line}: {}{}", ran.stdout, ran.stderr);
     }
-    let completions = scene.portolan("completions bash").await.done();
+    let completions = scene.portolan("completion bash").await.done();
     for word in ["--check-http", "--credential-env", "--secret-file"] {
         assert!(completions.contains(word), "no {word} in the completions");
     }

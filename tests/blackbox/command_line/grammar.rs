@@ -37,9 +37,9 @@ async fn list_commands_work_without_a_namespace_or_cluster() {
     let stage = RealStage::kvrocks(2, 1).await;
     stage.portolan("migrate ns/c 5 --to 1 --wait").await.done();
     assert_eq!(stage.portolan("cluster list").await.done(), "ns/c\n");
-    for (noun, number) in [("shard", 2), ("node", 2), ("migration", 1), ("plan", 0)] {
+    for (noun, number) in [("shard", 2), ("node", 2), ("migration", 1), ("slot-plan", 0)] {
         let all = stage.portolan(&format!("{noun} list --json")).await.json();
-        let all = all[format!("{noun}s")].as_array().unwrap();
+        let all = all[format!("{}s", noun.trim_start_matches("slot-"))].as_array().unwrap();
         let clusters = Vec::from_iter(all.iter().map(|it| it["cluster"].as_str()));
         assert_eq!(clusters, vec![Some("ns/c"); number], "{noun}");
     }

@@ -38,7 +38,8 @@ async fn zone_files_are_read_in_any_encoding_or_refused_with_the_cause() {
     }
     let said = import(b"$TTL 60\na TXT \"caf\xe9\"\n").await;
     assert!(said.stdout.contains("line 2: is neither UTF-8"), "{}", said.stdout);
-    assert!(said.failed(1).contains("nothing was changed"));
+    assert_eq!(said.code, Some(1));
+    assert!(said.stderr.contains("nothing was changed"), "{}", said.stderr);
     let gbk_table = b"\xd6\xf7\xbb\xfa\xbc\xc7\xc2\xbc\tTTL\r\nwww\t600\r\n";
     let said = import(gbk_table).await.failed(1);
     assert!(said.contains("a table, not a zone file"), "{said}");

@@ -15,16 +15,16 @@ def test_lines_wait_for_their_fail_back_in_the_console_and_on_the_command_line(t
     daemon = keep(Daemon(tmp_path, "--dns-listen", f"127.0.0.1:{dns}"))
 
     def portolan(line):
-        command = [PORTOLAN, "dns", *line.split(), "--server", daemon.url]
+        command = [PORTOLAN, *line.split(), "--server", daemon.url]
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
     def gets(site):
         eventually(site, lambda: dig(dns, "www.lines.test") == SITES[site])
 
-    portolan("providers set own --plugin local --zone lines.test")
+    portolan("dns provider set own --plugin local --zone lines.test")
     for code, address in SITES.items():
-        portolan(f"sites set {code} --line CT --ipv4 {address}")
-    portolan("services set shop --zone lines.test --record www --ttl 5")
+        portolan(f"site set {code} --line CT --ipv4 {address}")
+    portolan("dns service set shop --zone lines.test --record www --ttl 5")
     page = visit(daemon, "/ui/dns/edit-service?name=shop")
     page.get_by_text("Choice of sites").click()
     fill(page, {"A line is served by": "primary", "Primary site": "sh", "Spares": "bj"})
@@ -34,17 +34,17 @@ def test_lines_wait_for_their_fail_back_in_the_console_and_on_the_command_line(t
     assert daemon.call("GET", f"{DNS}/services/shop")["ttl"] == 5
     gets("sh")
 
-    portolan("drain sh")
+    portolan("site drain sh")
     gets("bj")
-    portolan("sites resume sh")
+    portolan("site resume sh")
     expect(row(page, "default ipv4")).to_contain_text("Waits for its fail-back to sh")
     inspect(page, "fail-back")
     confirm(row(page, "default ipv4"), "Fail back")
     gets("sh")
-    assert "CT bj (waits for fail-back), default sh" in portolan("services list")
-    assert portolan("services fail-back shop") == "shop: CT is released to sh\n"
+    assert "CT bj (waits for fail-back), default sh" in portolan("dns service list")
+    assert portolan("dns service fail-back shop") == "shop: CT is released to sh\n"
 
     for code in ["sh", "bj"]:
-        portolan(f"sites force {code} down")
+        portolan(f"site force {code} down")
     gets("sorry")
     expect(page.locator(".notice.bad")).to_contain_text("its last resort")

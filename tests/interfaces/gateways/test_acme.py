@@ -103,7 +103,7 @@ def test_a_hook_says_what_it_lacks(zone):
     assert "--zone" in run(*present, *challenge, expect=1, **zone.variables)
 
 
-@pytest.mark.parametrize("command", ["acme serve", "webhook"])
+@pytest.mark.parametrize("command", ["acme serve", "external-dns"])
 def test_no_gateway_listens_beyond_loopback_without_a_password(command):
     refusal = run(PORTOLAN, "dns", *command.split(), "--zone=a.test", "--listen=192.0.2.1:0", expect=2)
     assert "--basic-auth-file" in refusal

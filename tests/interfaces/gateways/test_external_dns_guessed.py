@@ -57,7 +57,7 @@ def owned(*endpoints, prefix="_owner_{}."):
 
 @pytest.fixture
 def gateway(zone, tmp_path):
-    with Gateway(zone, tmp_path, "webhook", "--health-listen", "127.0.0.1:0") as gateway:
+    with Gateway(zone, tmp_path, "external-dns", "--health-listen", "127.0.0.1:0") as gateway:
         yield gateway
 
 

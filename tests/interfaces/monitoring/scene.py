@@ -125,7 +125,7 @@ class Scene:
         self.learner.kill()
         nowhere = "http://127.0.0.1:1"
         output("dig", "@127.0.0.1", "-p", self.dns_port, "unknown.test")
-        self.call("PUT", f"{DNS}/webhooks/night", {"url": nowhere, "allow_private": True})
+        self.call("PUT", "/api/v1/webhooks/night", {"url": nowhere, "allow_private": True})
         self.bind("powerdns", "lost.test", nowhere, {"url": nowhere}, {"api-key": "never-arrives"})
         record = {"name": "www", "type": "A", "ttl": 60, "values": ["192.0.2.1"]}
         self.call("PUT", f"{DNS}/zones/lost.test/records", {"records": [record]})
