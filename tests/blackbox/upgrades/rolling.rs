@@ -14,6 +14,10 @@ use crate::dns_vendors::Steered;
 /// Names the program of the last release.
 const OLD_VARIABLE: &str = "PORTOLAN_OLD_BIN";
 const RECORDS: &str = "dns/zones/example.test/records";
+const CONFIG: &str = r#"
+    checks.private_networks = ["127.0.0.0/8"]
+    verify.resolvers = ["127.0.0.1:1"]
+"#;
 
 /// Three members that run either program.
 struct Group {
@@ -67,8 +71,7 @@ impl Group {
         let home = TempDir::new().unwrap();
         let (mut members, mut variables) = (Vec::<Daemon>::new(), Vec::new());
         for id in 1..=3 {
-            let member =
-                Daemon::new(home.path(), id).config("[verify]\nresolvers = [\"127.0.0.1:1\"]");
+            let member = Daemon::new(home.path(), id).config(CONFIG);
             let mut member = member.program(program).with_dns();
             if is_secure && id == 1 {
                 let (address, data) = (member.address(), member.data().display());
@@ -134,7 +137,7 @@ impl Group {
         self.lead(leader).await;
         steered.fails_over_and_back().await;
         let status = done(&client, "GET", "status", &Value::Null).await;
-        assert_eq!(status["leader"], leader, "{status}");
+        assert_eq!(status["group"]["leader"], leader, "{status}");
         let mut kinds = status["troubles"].as_array().unwrap().iter().map(|it| &it["kind"]);
         assert!(
             !kinds.any(|it| it == "plugin-failed"
