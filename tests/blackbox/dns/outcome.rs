@@ -129,7 +129,8 @@ async fn powerdns_without_lua_records_is_trouble_and_an_alarm_until_verification
     let (cluster, chat) = (member("", false).await, Stub::new([Answer::ok("")]).await);
     let client = cluster.client(0);
     let webhook = json!({"url": chat.url(), "allow_private": true});
-    put(&client, "webhooks/ops", webhook).await;
+    let reply = client.put("/api/v1/webhooks/ops", &webhook).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
     bind(&client, "own", &at_powerdns(&server, ZONE, &[])).await;
     shop(&client, ZONE, "www").await;
     assert!(trouble(&client, "not-verified", &["verify.servers"]).await);
