@@ -90,7 +90,7 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
     let (follower, leader) = (cluster.follower().await, cluster.leader().await);
     let (member, client) = (&cluster.members[follower], cluster.client(follower));
     let file = home.path().join("ip.txt");
-    let import = format!("lines import regions {}", file.display());
+    let import = format!("line import regions {}", file.display());
     fs::write(&file, IP2REGION.replace("198.18.3.255", "198.18.3")).unwrap();
     let refused = dns(member, &import, 2).await;
     assert!(refused.contains("ip.txt: line 2: `198.18.3` is not an address"), "{refused}");
@@ -107,7 +107,7 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
     ])
     .await;
     let url = format!("http://{}/latest?key={LICENCE}", publisher.address);
-    let subscribe = format!("lines import unicom --line 联通 --url {url}");
+    let subscribe = format!("line import unicom --line 联通 --url {url}");
     assert!(dns(member, &subscribe, 1).await.contains("set `allow_private`"));
     let imported = dns(member, &format!("{subscribe} --allow-private"), 0).await;
     assert!(imported.contains("has 2 networks on CU"), "{imported}");
@@ -129,7 +129,7 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
         assert!(String::from_utf8(dig.unwrap().stdout).unwrap().contains("198.19.7.0/24/16"));
     }
     verified(&client, 4).await;
-    let explained = dns(member, "lines lookup 198.18.1.9", 0).await;
+    let explained = dns(member, "line lookup 198.18.1.9", 0).await;
     let explained = Vec::from_iter(explained.split_whitespace()).join(" ");
     for words in [
         "first of: country-CN, default",
@@ -148,15 +148,15 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
         "it has no networks",
         "falls from 2 to 1",
     ] {
-        shown += &dns(member, "lines download unicom", 1).await;
+        shown += &dns(member, "line download unicom", 1).await;
         assert!(shown.contains(words), "{shown}");
         troubles_are(&client, &["unicom"]).await;
         gets(member.dns_address(), "198.18.1.0/24", 3).await;
     }
     Remedy::of(LineData, member, "discard").await.works().await;
     troubles_are(&client, &[]).await;
-    dns(member, "lines set unicom --priority 7", 0).await;
-    dns(member, "lines download unicom", 1).await;
+    dns(member, "line set unicom --priority 7", 0).await;
+    dns(member, "line download unicom", 1).await;
     Remedy::of(LineData, member, "accept").await.works().await;
     gets(member.dns_address(), "198.18.1.0/24", 2).await;
     troubles_are(&client, &[]).await;
