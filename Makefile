@@ -206,6 +206,7 @@ release: targets
 
 ## Each program of `make release` fails a name over with a plugin, on glibc 2.17. The other architecture runs under QEMU.
 release-test: packages
+	@for machine in x86_64 aarch64; do tests/tools/conda.sh glibc-$$machine >/dev/null || exit; done
 	PYTHONPATH=tests/interfaces/console tests/tools/suite.sh tests/packaging/release unshare --map-root-user --mount --net
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `FORMATS` chooses among deb, rpm, tar, image, chart and compose.
