@@ -119,3 +119,15 @@ fn read_event(data: &str) -> Result<Value, ClientError> {
     serde_json::from_str(data)
         .map_err(|error| ClientError::Failed(format!("the event {data:?} is not JSON: {error}")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_that_is_not_json_is_quoted_without_its_control_characters() {
+        assert_eq!(read_event(r#"{"id":7}"#).unwrap()["id"], 7);
+        let error = read_event("\x1b[2J").unwrap_err().to_string();
+        assert!(error.starts_with(r#"the event "\u{1b}[2J" is not JSON"#), "{error}");
+    }
+}

@@ -32,3 +32,28 @@ fn of_stream(error: Error) -> ClientError {
         Err(error) => ClientError::Failed(format!("cannot read the server's events: {error}")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream::iter;
+
+    use super::*;
+
+    async fn read(pieces: Vec<Result<&'static [u8], CallError>>) -> Result<Vec<Sse>, ClientError> {
+        SseByteStream::new(iter(pieces)).map_err(of_stream).try_collect().await
+    }
+
+    #[tokio::test]
+    async fn a_lost_connection_is_worth_another_try_and_a_garbled_stream_is_not() {
+        let lost = CallError::Unreachable {
+            server: "here".into(),
+            reason: "reset".into(),
+            is_port_closed: false,
+        };
+        assert!(read(vec![Ok(b"data: 1\n"), Err(lost)]).await.unwrap_err().is_transient());
+
+        let garbled = read(vec![Ok(b"data: \xff\n\n")]).await.unwrap_err();
+        assert!(!garbled.is_transient());
+        assert!(garbled.to_string().starts_with("cannot read the server's events"), "{garbled}");
+    }
+}

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::members::blocking;
 use crate::record::PREFIX;
+use crate::retired::Retired;
 use crate::{Digest, PluginTrust, PluginsError, TrustMode, Trusted};
 
 /// How often a member retries fetching the plugin components that it lacks, and how often the leader looks for plugins
@@ -112,6 +113,10 @@ impl PluginTrust {
 
     /// Fetches and stores a trusted version if necessary, and makes it run.
     async fn bring(&self, name: &str, trusted: &Trusted) -> Result<(), PluginsError> {
+        let retired = self.retired.lock().get(&trusted.digest).cloned();
+        if let Some(retired) = retired {
+            return self.replace_retired((name, trusted), &retired).await;
+        }
         let digest = trusted.digest.to_string();
         let loaded = self.plugins.prepare_version(&digest).await;
         let is_signed = self.plugins.signer(&digest).is_some();
@@ -126,15 +131,15 @@ impl PluginTrust {
             Some(version) => version,
             // Nothing to load: the component is in a plugin file or in the program, so it is already being compiled.
             None if self.plugins.has_source(&digest) => return Ok(()),
-            None => {
-                let manifest = manifest_of(&package.component).ok();
-                match self.plugins.load(package).await {
-                    Err(reason @ LoadError::RetiredInterface { .. }) => {
-                        return self.replace_retired((name, trusted), manifest, reason).await;
-                    }
-                    loaded => loaded?,
+            None => match self.plugins.load(package).await {
+                Err(reason @ LoadError::RetiredInterface { .. }) => {
+                    let manifest = manifest_of(&self.obtain(trusted.digest).await?.component)?;
+                    let retired = Arc::new(Retired { manifest, reason: reason.to_message() });
+                    self.retired.lock().insert(trusted.digest, Arc::clone(&retired));
+                    return self.replace_retired((name, trusted), &retired).await;
                 }
-            }
+                loaded => loaded?,
+            },
         };
         self.plugins.choose(version);
         Ok(())

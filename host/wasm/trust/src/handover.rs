@@ -57,12 +57,15 @@ impl PluginTrust {
 
     async fn objection(&self) -> Option<Message> {
         let used = match self.all_users().await {
-            Ok(users) => users.into_keys(),
+            Ok(users) => Vec::from_iter(users.into_keys()),
             Err(error) => return Some(error.to_message()),
         };
-        for name in used {
-            for id in self.member.addresses().into_keys() {
-                if !self.run_at(std::slice::from_ref(&name), id).await {
+        for id in self.member.addresses().into_keys() {
+            if used.is_empty() || self.run_at(&used, id).await {
+                continue;
+            }
+            for name in &used {
+                if !self.run_at(std::slice::from_ref(name), id).await {
                     return Some(message!(
                         "plugin-in-use-does-not-run",
                         "the plugin {name} is in use, and does not run on member {id}"

@@ -54,34 +54,39 @@ impl RetiredPlugin {
     }
 }
 
+/// A component that was built for a retired interface.
+pub(crate) struct Retired {
+    pub(crate) manifest: Manifest,
+    /// What it was built for, and how to rebuild it.
+    pub(crate) reason: Message,
+}
+
 /// Whether the included version with the manifest `new` may run in place of a retired one.
 fn may_replace(new: &Manifest, old: &Manifest, trusted: &Trusted) -> bool {
     !trusted.replaces_included && succeeds(new, old)
 }
 
 impl PluginTrust {
-    /// Runs the included version in place of a trusted one that is retired for this `reason`.
+    /// Runs the included version in place of a trusted one that is retired.
     ///
     /// # Errors
-    /// The `reason`, if no included version may take its place.
+    /// Why it is retired, if no included version may take its place.
     pub(crate) async fn replace_retired(
         &self,
         (name, trusted): (&str, &Trusted),
-        old: Option<Manifest>,
-        reason: LoadError,
+        Retired { manifest, reason }: &Retired,
     ) -> Result<(), PluginsError> {
-        let digest = trusted.digest.to_string();
+        let mut replaced = Err(PluginsError::Failed(reason.clone()));
         if let Some(included) = self.plugins.offered_digest(name) {
             // The member comes back here once the included version is compiled.
             let Some(new) = self.plugins.prepare_version(included).await else { return Ok(()) };
-            if old.is_some_and(|old| may_replace(new.manifest(), &old, trusted)) {
+            if may_replace(new.manifest(), manifest, trusted) {
                 self.plugins.choose(new);
-                self.plugins.retire(&digest, reason.to_message());
-                return Ok(());
+                replaced = Ok(());
             }
         }
-        self.plugins.retire(&digest, reason.to_message());
-        Err(reason.into())
+        self.plugins.retire(&trusted.digest.to_string(), reason.clone());
+        replaced
     }
 
     /// Whether the included version of a plugin runs in place of a trusted one that is retired.
@@ -111,8 +116,7 @@ impl PluginTrust {
 
 /// The retired components of a member, read from its files before this release starts there.
 pub struct RetiredComponents {
-    /// By digest: the manifest, and what the component was built for.
-    retired: BTreeMap<Digest, (Manifest, Message)>,
+    retired: BTreeMap<Digest, Retired>,
     /// The plugins in the plugin directory, by name. The digest is that of a retired component, if no other has the name.
     in_directory: BTreeMap<String, Option<Digest>>,
 }
@@ -144,7 +148,7 @@ impl RetiredComponents {
             return Some((name, None));
         };
         let digest = Digest::of(component);
-        self.retired.insert(digest, (manifest, reason.to_message()));
+        self.retired.insert(digest, Retired { manifest, reason: reason.to_message() });
         Some((name, Some(digest)))
     }
 
@@ -166,7 +170,7 @@ impl RetiredComponents {
         let mut digests = self.in_directory.clone();
         digests.extend(records.iter().map(|(name, it)| (name.clone(), Some(it.digest))));
         let retired = digests.into_iter().filter_map(|(name, digest)| {
-            let (old, reason) = self.retired.get(&digest?)?;
+            let Retired { manifest: old, reason } = self.retired.get(&digest?)?;
             let included = included.iter().find(|it| it.name == name);
             let is_replaced = !needs_signatures
                 && !self.in_directory.contains_key(&name)

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::component_store::ComponentStore;
 use crate::holder::is_majority;
 use crate::record::key;
+use crate::retired::Retired;
 use crate::users::list as users_in_words;
 use crate::{Adopter, BrokenUser, Digest, Holder, PluginsError, Trusted, Users, VersionDiff};
 
@@ -48,6 +49,8 @@ pub struct PluginTrust {
     pub(crate) users: OnceLock<Arc<dyn Users>>,
     /// For each plugin whose trusted version this member cannot run, the reason.
     pub(crate) troubles: Arc<Mutex<BTreeMap<String, Message>>>,
+    /// The trusted components that were found to be retired, so that they are read only once.
+    pub(crate) retired: Arc<Mutex<BTreeMap<Digest, Arc<Retired>>>>,
 }
 
 /// The result of accepting a plugin version.
@@ -78,6 +81,7 @@ impl PluginTrust {
 
             users: OnceLock::new(),
             troubles: Arc::default(),
+            retired: Arc::default(),
         });
         trust.answer_members();
         let weak = Arc::downgrade(&trust);

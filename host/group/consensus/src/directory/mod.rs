@@ -20,6 +20,7 @@ use crate::error::StartError;
 use crate::files::write_atomically;
 use crate::history::Divergence;
 use crate::monitor::telemetry::Telemetry;
+use crate::options::RaftOptions;
 use crate::unsound::Defect;
 use crate::upgrade::FeatureLevel;
 pub(crate) use group::Group;
@@ -150,6 +151,13 @@ impl DataDir {
             are_skipped: Defect::AcknowledgesBeforeFsync.is_present(),
         };
         Ok(LogStore::open(&at, file_bytes, fsyncs)?)
+    }
+
+    /// Opens the log for a command that runs without a daemon, and so has no metrics.
+    pub(crate) fn open_log_offline(&self, file: &MemberFile) -> Result<LogStore, StartError> {
+        let unmeasured = Telemetry::register(&prometheus::Registry::new())
+            .map_err(|error| StartError::Options(error.to_string()))?;
+        self.open_log(file, RaftOptions::default().log_chunk_bytes, &unmeasured)
     }
 
     /// Creates the directory if it does not exist, and locks it.

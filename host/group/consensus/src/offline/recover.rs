@@ -15,9 +15,7 @@ use portolan_store::{Checkpoint, ClusterId, MemberId, MemberNode, Revision, Stat
 
 use crate::directory::{DataDir, MemberFile};
 use crate::error::StartError;
-use crate::monitor::telemetry::Telemetry;
 use crate::offline::refounding::{self, NewGroup};
-use crate::options::RaftOptions;
 use crate::upgrade::Versions;
 
 /// The stopped directory of a member whose group has lost its majority. It stays locked until this is
@@ -43,10 +41,7 @@ impl Recovery {
         if let Some(features) = &file.features {
             features.check(&Versions::default(), data)?;
         }
-        let unmeasured = Telemetry::register(&prometheus::Registry::new())
-            .map_err(|error| StartError::Options(error.to_string()))?;
-        let chunk_bytes = RaftOptions::default().log_chunk_bytes;
-        let mut log = dir.open_log(&file, chunk_bytes, &unmeasured)?;
+        let mut log = dir.open_log_offline(&file)?;
         let (_, mut state) = Checkpoint::open(&dir.state())
             .map_err(|error| StartError::Raft(format!("the checkpoint cannot be read: {error}")))?;
         if let Some(purged) = log.purged().filter(|purged| Some(*purged) > state.applied) {

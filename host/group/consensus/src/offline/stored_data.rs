@@ -7,9 +7,7 @@ use portolan_store::{Checkpoint, State};
 
 use crate::directory::{DataDir, STATE, key_file};
 use crate::error::StartError;
-use crate::monitor::telemetry::Telemetry;
 use crate::offline::recover::replay;
-use crate::options::RaftOptions;
 
 /// How often a directory is read. A running daemon may delete a file between two steps of the reader.
 const ATTEMPTS: usize = 3;
@@ -45,9 +43,7 @@ impl StoredData {
         let Some(file) = copy.read_member()?.filter(|it| it.cluster.is_some()) else {
             return Ok(Self::default());
         };
-        let unmeasured = Telemetry::register(&prometheus::Registry::new())
-            .map_err(|error| StartError::Options(error.to_string()))?;
-        let mut log = copy.open_log(&file, RaftOptions::default().log_chunk_bytes, &unmeasured)?;
+        let mut log = copy.open_log_offline(&file)?;
         let mut state = Checkpoint::read_documents(&data.join(STATE))
             .map_err(|error| StartError::Raft(format!("the checkpoint cannot be read: {error}")))?;
         replay(&mut log, &mut state).await.map_err(StartError::io("read the raft log of", data))?;

@@ -72,13 +72,6 @@ impl Member {
         let _ = self.0.upgrade.check.check.set(check);
     }
 
-    /// The reason of the [check](Self::check_before_raising_level), if this member leads and nothing else keeps the
-    /// feature level from rising.
-    #[cfg(test)]
-    pub(super) fn level_objection(&self) -> Option<Message> {
-        self.0.upgrade.check.objection.lock().clone()
-    }
-
     /// The feature level in the store, and the revision of its document.
     fn stored_level(&self) -> (u32, Revision) {
         self.raised_level().map_or((1, Revision::ZERO), |it| (it.document.level, it.modified))

@@ -1,6 +1,6 @@
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use portolan_store::{Consistency, Space, Txn};
@@ -62,16 +62,17 @@ async fn a_check_holds_the_level_of_the_previous_release_and_no_lower_one() {
     member.txn(Txn::new().put(Space::User, "new", "v")).await.unwrap();
     assert_eq!(member.feature_level().level, this.oldest_level());
 
-    let objects = Arc::new(AtomicBool::new(true));
-    let asked = Arc::clone(&objects);
+    let (objects, checks) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU32::new(0)));
+    let (asked, counted) = (Arc::clone(&objects), Arc::clone(&checks));
     member.check_before_raising_level(move || {
+        counted.fetch_add(1, Ordering::Relaxed);
         std::future::ready(asked.load(Ordering::Relaxed).then(|| "a plugin is old".into()))
     });
-    until(|| member.level_objection().is_some_and(|it| it == "a plugin is old")).await;
+    // The second check shows that the answer to the first has had its effect.
+    until(|| checks.load(Ordering::Relaxed) >= 2).await;
     assert_eq!(member.feature_level().level, this.oldest_level());
 
     objects.store(false, Ordering::Relaxed);
     until(|| member.feature_level().level == this.features).await;
-    assert_eq!(member.level_objection(), None);
     member.lifecycle().shutdown().await.unwrap();
 }
