@@ -86,7 +86,7 @@ case "${1:-}" in
   test) targets; packages "$(cat tests/tools/debian-packages.txt)"; install_kvrocks; install_newer_servers ;;
   all) packages "$(cat tests/tools/debian-tools.txt)" ;;
   release) packages "binutils-aarch64-linux-gnu binutils-x86-64-linux-gnu busybox patchelf python3-venv qemu-user-static rpm umoci" ;;
-  bench) packages "gdnsd haproxy iptables knot-module-geoip nginx-light valgrind" ;;
+  bench) packages "gdnsd haproxy iptables knot-module-geoip nginx-light valgrind"; install_newer_servers ;;
   skipped) skipped ;;
   *) echo "usage: $0 build|test|all|release|bench|skipped" >&2; exit 2 ;;
 esac

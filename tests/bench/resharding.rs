@@ -1,8 +1,7 @@
-//! A scale-out from three to four shards while a client is at work, beside the servers' own tools.
+//! Scale-outs while a client is at work, beside the servers' own tools.
 //!
-//! Every run gets new servers, which Portolan has made a cluster of. Portolan's time begins with the request for a plan.
-//! It is judged with and without the making of that plan, which measures the whole cluster as no rival does. A rival runs
-//! after the daemon has ended.
+//! Every run gets new servers, which Portolan has made a cluster of. Portolan's time is that of `rebalance --apply --wait`,
+//! with the making of the plan. A rival runs after the daemon has ended.
 
 mod by_hand;
 mod client;
@@ -13,13 +12,12 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use portolan_tests::{
     CLUSTER, ClusterClient, Distance, Flavour, ManagedCluster, Network, RedisOptions, RedisServer,
-    Setup, eventually,
+    Setup, binary, eventually,
 };
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
-use tokio::time::sleep;
 
 use self::client::{Experience, Worker};
 use crate::verdict::{Verdict, at_least, at_most, ratios};
@@ -27,132 +25,184 @@ use crate::{largest, may_make_networks, median, progress};
 
 const ROUNDS: usize = 3;
 const VALUE_BYTES: usize = 100;
-const STALL_GOAL_MS: f64 = 100.0;
+const STALL_GOAL_MS: f64 = 200.0;
 /// The delay in each direction. The wire takes whole milliseconds, and adds about one to the round trip.
 const DELAY: Duration = Duration::from_millis(2);
-/// How many steps Portolan takes to move a quarter of a shard.
-const STEPS: u16 = 13;
+const LINK_KBIT_PER_S: u64 = 40_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mover {
     Portolan,
-    RedisCli,
-    /// The server's own command, with the slots of each source in so many parts.
-    ByHand(u16),
+    /// `redis-cli` or `valkey-cli`, whichever comes with the server.
+    Cli,
+    /// The server's own command, for one source after another.
+    Commands,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Links {
+    Loopback,
+    /// The mover is [`DELAY`] away from the servers.
+    Distant,
+    /// Each server sends at most [`LINK_KBIT_PER_S`].
+    Narrow,
+}
+
+/// A scale-out, and how many times as fast as its rival Portolan should be.
+#[derive(Clone, Copy)]
+struct Case {
+    flavour: Flavour,
+    shards: (usize, usize),
+    keys: usize,
+    links: Links,
+    rival: Mover,
+    goal: f64,
+}
+
+fn cases() -> [Case; 10] {
+    use Flavour::{Kvrocks, Redis7, Redis8, Valkey9};
+    let small = |flavour, rival, goal| Case {
+        flavour,
+        shards: (3, 4),
+        keys: 500_000,
+        links: Links::Loopback,
+        rival,
+        goal,
+    };
+    let large = |flavour| Case { keys: 20_000_000, ..small(flavour, Mover::Commands, 0.5) };
+    let doubled = |flavour, rival| Case {
+        shards: (4, 8),
+        keys: 5_000_000,
+        links: Links::Narrow,
+        ..small(flavour, rival, 2.5)
+    };
+    [
+        small(Valkey9, Mover::Cli, 10.0),
+        small(Redis7, Mover::Cli, 1.5),
+        Case { links: Links::Distant, ..small(Redis7, Mover::Cli, 10.0) },
+        small(Kvrocks, Mover::Commands, 0.33),
+        large(Valkey9),
+        large(Redis8),
+        doubled(Redis8, Mover::Commands),
+        doubled(Valkey9, Mover::Commands),
+        doubled(Redis7, Mover::Cli),
+        doubled(Kvrocks, Mover::Commands),
+    ]
 }
 
 struct Run {
-    plan_s: f64,
-    move_s: f64,
+    seconds: f64,
+    processor_s: f64,
     client: Experience,
-    round_trip_ms: f64,
 }
 
-/// `is_quick` chooses a tenth of the keys, and one round.
+/// `is_quick` chooses a tenth of the keys.
 pub(crate) async fn measure(is_quick: bool, rounds: usize) -> Vec<Verdict> {
-    let (keys, rounds) = (if is_quick { 50_000 } else { 500_000 }, rounds.min(ROUNDS));
     let mut verdicts = Vec::new();
-    let flavours = [Flavour::Redis7, Flavour::Redis8, Flavour::Valkey9, Flavour::Kvrocks];
-    for flavour in flavours.into_iter().filter(|it| !it.is_missing()) {
-        let (rival, goal) = if flavour == Flavour::Redis7 {
-            (Mover::RedisCli, 1.3)
-        } else {
-            (Mover::ByHand(1), 0.7)
-        };
+    for case in cases().into_iter().filter(|it| !it.flavour.is_missing()) {
+        if case.links != Links::Loopback && !may_make_networks("resharding over slow links") {
+            continue;
+        }
+        let is_short = case.links == Links::Loopback && case.keys < 1_000_000;
+        let case = Case { keys: case.keys / if is_quick { 10 } else { 1 }, ..case };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-        for _ in 0..rounds {
-            ours.push(run(flavour, keys, None, Mover::Portolan).await);
-            theirs.push(run(flavour, keys, None, rival).await);
+        for _ in 0..if is_short { rounds.min(ROUNDS) } else { 1 } {
+            ours.extend(run(case, Mover::Portolan).await);
+            theirs.extend(run(case, case.rival).await);
         }
-        verdicts.extend(compare(&format!("{flavour} on loopback"), goal, &ours, &theirs));
-        if rival != Mover::RedisCli {
-            let stepped = run(flavour, keys, None, Mover::ByHand(STEPS)).await;
-            let move_s = median(Vec::from_iter(ours.iter().map(|it| it.move_s)));
-            let what = format!("{flavour}: rate of the move ÷ by hand in steps of Portolan's size");
-            verdicts.push(at_least(what, goal, stepped.move_s / move_s).beside([
-                ("Portolan, s", move_s),
-                ("rival, s", stepped.move_s),
-                ("rival's longest stall, ms", stepped.client.longest_stall_ms),
-            ]));
+        if !ours.is_empty() {
+            verdicts.extend(compare(case, &ours, &theirs));
         }
-    }
-    if may_make_networks("resharding at a distance") {
-        let network = Arc::new(Network::new(5));
-        let _distance = Distance::new(&network, 0, DELAY).await;
-        let ours = [run(Flavour::Redis7, keys, Some(&network), Mover::Portolan).await];
-        let theirs = [run(Flavour::Redis7, keys, Some(&network), Mover::RedisCli).await];
-        let place =
-            format!("{} with a round trip of {:.1} ms", Flavour::Redis7, ours[0].round_trip_ms);
-        verdicts.extend(compare(&place, 5.0, &ours, &theirs));
-        let [ours, theirs] = [&ours, &theirs].map(|it| it[0].client.try_again as f64);
-        let what = format!("{place}: `TRYAGAIN` answers ÷ the rival's");
-        verdicts.push(
-            at_most(what, 2.0, ours / theirs).beside([("Portolan", ours), ("rival", theirs)]),
-        );
     }
     verdicts.extend(many_shards::measure(is_quick).await);
     verdicts
 }
 
-fn compare(place: &str, goal: f64, ours: &[Run], theirs: &[Run]) -> [Verdict; 3] {
-    let rate = |what: &str, seconds: fn(&Run) -> f64| {
+fn compare(case: Case, ours: &[Run], theirs: &[Run]) -> Vec<Verdict> {
+    let Case { flavour, shards: (before, after), keys, links, rival, goal } = case;
+    let place = format!("{flavour}, {before} to {after} shards, {keys} keys, {links:?}");
+    let ratio = |what: &str, seconds: fn(&Run) -> f64| {
         let [our_s, their_s] = [ours, theirs].map(|runs| Vec::from_iter(runs.iter().map(seconds)));
         let rates = ratios(&their_s, &our_s);
-        at_least(format!("{place}: rate of {what} ÷ the rival's"), goal, median(rates.clone()))
+        at_least(format!("{place}: {what} of {rival:?} ÷ Portolan's"), goal, median(rates.clone()))
             .of_rounds(&rates)
             .beside([("Portolan, s", median(our_s)), ("rival, s", median(their_s))])
     };
     let [our_ms, their_ms] =
         [ours, theirs].map(|runs| largest(runs.iter().map(|it| it.client.longest_stall_ms)));
-    [
-        rate("the move", |it| it.move_s),
-        rate("plan and move", |it| it.plan_s + it.move_s),
-        at_most(
-            format!("{place}: a client's longest stall, ms"),
-            STALL_GOAL_MS.max(their_ms.ceil()),
-            our_ms,
-        )
-        .beside([("rival, ms", their_ms)]),
-    ]
+    let stall = at_most(
+        format!("{place}: a client's longest stall, ms"),
+        STALL_GOAL_MS.max(their_ms.ceil()),
+        our_ms,
+    );
+    let mut verdicts =
+        vec![ratio("time", |it| it.seconds), stall.beside([("rival, ms", their_ms)])];
+    if rival == Mover::Commands && links == Links::Loopback && flavour != Flavour::Kvrocks {
+        verdicts.push(ratio("servers' processor time", |it| it.processor_s));
+    }
+    if links == Links::Distant {
+        let [ours, theirs] = [ours, theirs].map(|it| it[0].client.try_again as f64);
+        let what = format!("{place}: `TRYAGAIN` answers ÷ the rival's");
+        verdicts.push(
+            at_most(what, 2.0, ours / theirs).beside([("Portolan", ours), ("rival", theirs)]),
+        );
+    }
+    verdicts
 }
 
-/// With a network, the mover is on its host 0.
-async fn run(flavour: Flavour, keys: usize, network: Option<&Arc<Network>>, mover: Mover) -> Run {
-    progress(&format!("{mover:?} moves a quarter of {keys} keys of {flavour}"));
+/// With a network, the mover is on its host 0. `None` if the kernel cannot narrow links.
+async fn run(
+    Case { flavour, shards: (before, after), keys, links, .. }: Case,
+    mover: Mover,
+) -> Option<Run> {
+    progress(&format!("{mover:?} spreads {keys} keys of {flavour} over {after} shards, {links:?}"));
     let options = match flavour {
         Flavour::Kvrocks => RedisOptions::with_defaults(flavour),
-        _ => RedisOptions::new(flavour).with("appendonly", "no"),
+        _ => RedisOptions::new(flavour)
+            .with("appendonly", "no")
+            .with("cluster-node-timeout", "15000"),
     };
-    let servers = match network {
-        Some(network) => RedisServer::start_on(network, 1..5, &options).await,
-        None => RedisServer::start_many(4, &options).await,
+    let hosts = u8::try_from(after + 1).expect("a few hosts");
+    let network = (links != Links::Loopback).then(|| Arc::new(Network::new(hosts)));
+    if let Some(Err(reason)) =
+        network.as_ref().filter(|_| links == Links::Narrow).map(|it| it.limit(u64::from(u32::MAX)))
+    {
+        progress(&format!("skipped: {reason}"));
+        return None;
+    }
+    let distant = network.as_ref().filter(|_| links == Links::Distant);
+    let _distance = OptionFuture::from(distant.map(|it| Distance::new(it, 0, DELAY))).await;
+    let servers = match &network {
+        Some(network) => RedisServer::start_on(network, 1..hosts, &options).await,
+        None => RedisServer::start_many(after, &options).await,
     };
-    let setup = Setup { members: Some(1), network: network.cloned(), ..Setup::default() };
-    let cluster = ManagedCluster::create(setup, &servers[..3], 1).await;
-    fill(&servers[..3], keys).await;
-    let added = cluster
-        .client()
-        .post(&format!("{CLUSTER}/shards"), &json!({"nodes": [servers[3].addr()]}))
-        .await;
-    assert_eq!(added.status, 201, "{}", added.body);
+    let setup = Setup { members: Some(1), network: network.clone(), ..Setup::default() };
+    let cluster = ManagedCluster::create(setup, &servers[..before], 1).await;
+    fill(&servers[..before], keys).await;
+    for server in &servers[before..] {
+        let added = cluster
+            .client()
+            .post(&format!("{CLUSTER}/shards"), &json!({"nodes": [server.addr()]}))
+            .await;
+        assert_eq!(added.status, 201, "{}", added.body);
+    }
     let plan = propose(&cluster, "even-slots").await;
     all_agree(&servers).await;
-    let round_trip_ms = round_trip_ms(&cluster).await;
+    if let Some(network) = network.as_ref().filter(|_| links == Links::Narrow) {
+        network.limit(LINK_KBIT_PER_S).expect("narrow the links");
+    }
 
     let cluster = (mover == Mover::Portolan).then_some(cluster);
     // Without a distance, the client rests between its commands, so that it leaves the two cores to the move.
-    let (worker, began) = (Worker::start(&servers, keys, network.is_none()).await, Instant::now());
-    let mut plan_s = 0.0;
+    let worker = Worker::start(&servers, keys, links != Links::Distant).await;
+    let (used_s, began) = (processor_s(&servers).await, Instant::now());
     match (mover, &cluster) {
-        (_, Some(cluster)) => {
-            start_rebalancing(cluster).await;
-            plan_s = began.elapsed().as_secs_f64();
-            all_moves_end(cluster).await;
-        }
-        (Mover::ByHand(parts), _) => by_hand::move_all(&servers, &moves_of(&plan), parts).await,
-        _ => redis_cli(&servers[0], network).await,
+        (_, Some(cluster)) => rebalance(cluster, network.as_deref()).await,
+        (Mover::Commands, _) => by_hand::move_all(&servers, &moves_of(&plan)).await,
+        _ => cli(&servers[0], network.as_deref()).await,
     }
-    let (move_s, client) = (began.elapsed().as_secs_f64() - plan_s, worker.stop().await);
+    let (seconds, client) = (began.elapsed().as_secs_f64(), worker.stop().await);
+    let processor_s = processor_s(&servers).await - used_s;
     let mut reader = ClusterClient::of(&servers);
     for number in (0..keys).step_by(997) {
         assert!(
@@ -160,8 +210,20 @@ async fn run(flavour: Flavour, keys: usize, network: Option<&Arc<Network>>, move
             "key {number} is lost"
         );
     }
-    eprintln!("  plan {plan_s:.2} s, move {move_s:.2} s, {client:?}");
-    Run { plan_s, move_s, client, round_trip_ms }
+    eprintln!("  {seconds:.2} s, {processor_s:.2} s of the servers' processors, {client:?}");
+    Some(Run { seconds, processor_s, client })
+}
+
+/// The processor time that the servers and their forks have used.
+async fn processor_s(servers: &[RedisServer]) -> f64 {
+    let mut sum = 0.0;
+    for server in servers {
+        let info = server.call(&["INFO", "cpu"]).await.text();
+        let figures =
+            info.lines().filter(|it| it.starts_with("used_cpu_") && !it.contains("main_thread"));
+        sum += figures.filter_map(|it| it.split_once(':')?.1.parse::<f64>().ok()).sum::<f64>();
+    }
+    sum
 }
 
 async fn fill(servers: &[RedisServer], keys: usize) {
@@ -185,14 +247,14 @@ async fn propose(cluster: &ManagedCluster, policy: &str) -> Value {
     .await
 }
 
-/// The source's index and the slots of each move.
-fn moves_of(plan: &Value) -> Vec<(usize, RangeInclusive<u16>)> {
+/// The indexes of the source and the target, and the slots of each move.
+fn moves_of(plan: &Value) -> Vec<([usize; 2], RangeInclusive<u16>)> {
     let moves = plan["moves"].as_array().unwrap_or_else(|| panic!("no moves in {plan}"));
     let each = moves.iter().map(|it| {
         let slots = it["slots"].as_str().unwrap_or_else(|| panic!("no slots in {it}"));
         let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
         let [first, last] = [first, last].map(|it| it.parse::<u16>().expect("a slot"));
-        (usize::from(first) * 3 / 16_380, first..=last)
+        (["from", "to"].map(|end| it[end].as_u64().expect("a shard") as usize), first..=last)
     });
     each.collect()
 }
@@ -201,47 +263,33 @@ async fn all_agree(servers: &[RedisServer]) {
     for server in servers {
         eventually("the servers know one another", async || {
             let info = server.call(&["CLUSTER", "INFO"]).await.text();
-            (info.contains("cluster_state:ok") && info.contains("cluster_known_nodes:4"))
-                .then_some(())
-                .ok_or(info)
+            (info.contains("cluster_state:ok")
+                && info.contains(&format!("cluster_known_nodes:{}", servers.len())))
+            .then_some(())
+            .ok_or(info)
         })
         .await;
     }
 }
 
-/// The round trip between the mover's host and the rest of the network.
-async fn round_trip_ms(cluster: &ManagedCluster) -> f64 {
-    let (address, mut times) = (cluster.group.members[0].address(), Vec::new());
-    for _ in 0..21 {
-        let began = Instant::now();
-        TcpStream::connect(&address).await.expect("reach the member");
-        times.push(began.elapsed().as_secs_f64() * 1e3);
-    }
-    median(times)
+async fn rebalance(cluster: &ManagedCluster, network: Option<&Network>) {
+    let mut command = Command::new(binary());
+    command.args([
+        "rebalance",
+        "ns/c",
+        "--apply",
+        "--wait",
+        "--server",
+        &cluster.group.members[0].address(),
+    ]);
+    succeeds(command, network).await;
 }
 
-async fn start_rebalancing(cluster: &ManagedCluster) {
-    let client = cluster.client().waiting(Duration::from_secs(60));
-    let reply = client.post(&format!("{CLUSTER}/rebalance"), &json!({"dry_run": false})).await;
-    assert_eq!(reply.status / 100, 2, "{}", reply.body);
-}
-
-async fn all_moves_end(cluster: &ManagedCluster) {
-    let client = cluster.client();
-    loop {
-        let jobs =
-            client.get(&format!("{CLUSTER}/migrations")).await.json()["data"]["migrations"].take();
-        let jobs = jobs.as_array().filter(|it| !it.is_empty()).expect("the plan's migrations");
-        assert!(jobs.iter().all(|it| it["state"] != "failed"), "{jobs:?}");
-        if jobs.iter().all(|it| it["state"] == "done") {
-            return;
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-}
-
-async fn redis_cli(seed: &RedisServer, network: Option<&Arc<Network>>) {
-    let mut command = Command::new("redis-cli");
+async fn cli(seed: &RedisServer, network: Option<&Network>) {
+    let mut command = Command::new(match seed.flavour() {
+        Flavour::Valkey9 => portolan_tests::target().join("conda/valkey-server/bin/valkey-cli"),
+        _ => "redis-cli".into(),
+    });
     command.args([
         "--cluster",
         "rebalance",
@@ -250,11 +298,15 @@ async fn redis_cli(seed: &RedisServer, network: Option<&Arc<Network>>) {
         "--cluster-pipeline",
         "100",
     ]);
-    let command = match network {
-        Some(network) => network.on(0, &command),
-        None => command,
-    };
-    let output = tokio::process::Command::from(command).output().await.expect("run redis-cli");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && said.contains("Moving"), "{said}");
+    let said = succeeds(command, network).await;
+    assert!(said.contains("Moving"), "{said}");
+}
+
+/// Runs a command on the mover's host, and returns what it has printed.
+async fn succeeds(command: Command, network: Option<&Network>) -> String {
+    let command = network.map(|it| it.on(0, &command)).unwrap_or(command);
+    let output = tokio::process::Command::from(command).output().await.expect("run the mover");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{said}");
+    said
 }

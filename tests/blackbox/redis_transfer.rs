@@ -2,14 +2,11 @@
 //! unfinished.
 
 use portolan_engine::{
-    EngineCommands, Migration, MigrationState, NodeAccess, NodeError, Redis, Started, Transfer,
+    Engine as _, EngineCommands as _, Method, NodeAccess, NodeError, Redis, StepTerms, Transfer,
 };
 use portolan_tests::{
     Flavour, RedisOptions, RedisServer, Resp, eventually, hash_slot, redis_cluster_by_hand,
 };
-
-/// After this many failed attempts at the latest, the engine moves the keys by hand.
-const BY_HAND: u32 = 3;
 
 /// Two masters, the first of which has the slots of `{b}` and `{c}`.
 struct Pair {
@@ -29,27 +26,25 @@ impl Pair {
         Self { servers, engine }
     }
 
-    async fn transfer(&self, key: &str, attempts: u32) -> Transfer {
-        let access = |server: &RedisServer| NodeAccess::new(server.addr().parse().unwrap());
-        let [source, target] = [&self.servers[0], &self.servers[1]];
-        Transfer {
-            slots: slot(key).parse().unwrap(),
-            source: access(source),
-            source_id: source.id().await.parse().unwrap(),
-            target: access(target),
-            target_id: target.id().await.parse().unwrap(),
-            attempts,
-        }
+    async fn transfer(&self, key: &str) -> Transfer {
+        let end = async |server: &RedisServer| {
+            (server.id().await.parse().unwrap(), NodeAccess::new(server.addr().parse().unwrap()))
+        };
+        Transfer::new(
+            slot(key).parse().unwrap(),
+            end(&self.servers[0]).await,
+            end(&self.servers[1]).await,
+        )
     }
 
-    async fn carried(&self, transfer: &Transfer) {
-        assert_eq!(self.engine.migrate(transfer).await, Ok(Started::Accepted));
+    async fn carried(&self, method: Method, transfer: &Transfer) {
+        let mover = self.engine.mover(method).unwrap();
+        mover.send(transfer).await.unwrap();
         eventually("the slot is at its target", async || {
-            match self.engine.poll_migration(transfer).await {
-                Ok(Some(Migration { state: MigrationState::Succeeded, .. })) => Ok(()),
-                Ok(Some(status)) if status.moved == transfer.slots.into() => Ok(()),
-                other => Err(format!("{other:?}")),
-            }
+            let report = mover.report(transfer).await;
+            let has_moved =
+                report.source.as_ref().is_ok_and(|it| !it.moved.is_empty() && it.open.is_empty());
+            (has_moved && report.source == report.target).then_some(()).ok_or(format!("{report:?}"))
         })
         .await;
     }
@@ -77,12 +72,12 @@ fn databases(count: u32) -> Vec<(&'static str, String)> {
 
 #[tokio::test]
 async fn redis_engine_keys_of_all_databases_are_carried() {
-    for attempts in [0, BY_HAND] {
+    for method in [Method::Atomic, Method::KeyByKey] {
         let pair = Pair::new(Flavour::Valkey9, [databases(16), databases(16)]).await;
         for database in ["0", "3", "15"] {
             pair.set(0, database, "{b}key").await;
         }
-        pair.carried(&pair.transfer("{b}", attempts).await).await;
+        pair.carried(method, &pair.transfer("{b}").await).await;
         for database in ["0", "3", "15"] {
             assert_eq!(pair.get(1, database, "{b}key").await, "{b}key");
         }
@@ -93,12 +88,13 @@ async fn redis_engine_keys_of_all_databases_are_carried() {
 async fn redis_engine_keys_that_have_no_place_at_the_target_stay() {
     let pair = Pair::new(Flavour::Valkey9, [databases(16), databases(2)]).await;
     pair.set(0, "3", "{b}key").await;
-    let refused = pair.engine.migrate(&pair.transfer("{b}", 0).await).await;
-    match refused {
-        Err(NodeError::Refused(why)) => assert!(why.contains("cluster-databases 4"), "{why}"),
-        answer => panic!("{answer:?}"),
+    for method in [Method::Atomic, Method::KeyByKey] {
+        match pair.engine.mover(method).unwrap().send(&pair.transfer("{b}").await).await {
+            Err(NodeError::Refused(why)) => assert!(why.contains("cluster-databases 4"), "{why}"),
+            answer => panic!("{answer:?}"),
+        }
     }
-    pair.carried(&pair.transfer("{c}", 0).await).await;
+    pair.carried(Method::Atomic, &pair.transfer("{c}").await).await;
     assert_eq!(pair.get(0, "3", "{b}key").await, "{b}key");
 }
 
@@ -111,7 +107,7 @@ async fn redis_engine_slots_that_were_left_open_are_no_obstacle() {
             for key in ["{b}1", "{b}2"] {
                 pair.set(0, "0", key).await;
             }
-            let (slot, transfer) = (slot("{b}"), pair.transfer("{b}", 0).await);
+            let (slot, transfer) = (slot("{b}"), pair.transfer("{b}").await);
             let [source, target] = [&pair.servers[0], &pair.servers[1]];
             let open = ["CLUSTER", "SETSLOT", &slot, "IMPORTING"];
             let from = transfer.source_id.as_str();
@@ -124,7 +120,8 @@ async fn redis_engine_slots_that_were_left_open_are_no_obstacle() {
                 let first = ["MIGRATE", "127.0.0.1", &port, "{b}1", "0", "5000"];
                 assert_eq!(source.call(&first).await, Resp::ok());
             }
-            pair.carried(&transfer).await;
+            let choice = pair.engine.choose(&transfer, StepTerms::default()).await.unwrap();
+            pair.carried(choice.method, &transfer).await;
             for key in ["{b}1", "{b}2"] {
                 assert_eq!(pair.get(1, "0", key).await, key, "{flavour}");
             }

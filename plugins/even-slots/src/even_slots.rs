@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use portolan_plugin::{
     balancing::Policy,
     migration::{
-        Budget, Description, Draft, Error, Hold, Metric, Plan, Share, SlotMap, Snapshot, Trigger,
-        Why, apportion, spread,
+        Budget, Description, Draft, Error, Hold, Plan, Share, SlotMap, Snapshot, Trigger, Why,
+        apportion, spread,
     },
 };
 use serde::Deserialize;
@@ -49,7 +49,7 @@ impl Policy for EvenSlots {
             score: "The slots that shards have above their share, in percent of all slots."
                 .to_owned(),
             triggers: vec![Trigger::Manual, Trigger::ScaleOut, Trigger::Periodic],
-            metrics: vec![Metric::Bytes, Metric::Keys],
+            metrics: vec![],
         }
     }
 

@@ -41,7 +41,7 @@ impl Balance {
         let weights = shards.iter().zip(&takes_part);
         let weights =
             weights.map(|(shard, takes_part)| takes_part.then_some(f64::from(shard.weight)));
-        let weights: Vec<Option<f64>> = weights.collect();
+        let mut weights: Vec<Option<f64>> = weights.collect();
 
         let name = metric.name();
         if weights.iter().flatten().count() < 2 {
@@ -63,6 +63,9 @@ impl Balance {
         let all = loads.sum(|slot| map.owner(slot).is_some_and(|owner| takes_part[owner]));
         if all <= 0.0 {
             return Err(format!("no shard carries any load (`{name}`)"));
+        }
+        if metric == Load::Bytes {
+            weigh_by_limits(map, &mut weights, all);
         }
         let sum: f64 = weights.iter().flatten().sum();
         let dues = weights.iter().map(|weight| weight.map(|weight| all * weight / sum)).collect();
@@ -125,5 +128,23 @@ impl Balance {
             .shards()
             .map(|it| (carried[it] - self.due(it)).max(0.0).powi(2) * usual / self.due(it));
         squares.fold(0.0, |sum, it| sum + it).sqrt() * 100.0 / self.all
+    }
+}
+
+/// Replaces equal weights by the shards' memory limits, so that the shards become equally full. A shard without a limit
+/// counts as able to hold `all` bytes, and as no smaller than any other.
+fn weigh_by_limits(map: &SlotMap, weights: &mut [Option<f64>], all: f64) {
+    let given = Vec::from_iter(weights.iter().flatten());
+    if given.windows(2).any(|pair| pair[0].total_cmp(pair[1]).is_ne()) {
+        return;
+    }
+    let limit = |id| {
+        let nodes = map.snapshot().nodes.iter().filter(|it| it.shard == id);
+        nodes.filter_map(|it| it.memory_total.filter(|it| *it > 0)).min().map(|it| it as f64)
+    };
+    let limits = Vec::from_iter(map.shards().iter().map(|it| limit(it.id)));
+    let unlimited = limits.iter().flatten().copied().fold(all, f64::max);
+    for (weight, limit) in weights.iter_mut().zip(limits) {
+        *weight = weight.map(|_| limit.unwrap_or(unlimited));
     }
 }

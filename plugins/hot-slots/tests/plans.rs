@@ -64,6 +64,26 @@ fn the_hot_slots_go_to_the_idlest_shard() {
 }
 
 #[test]
+fn equal_amounts_of_memory_are_spread_by_the_limits_unless_weights_say_otherwise() {
+    let halves = [range(0, 8_191), range(8_192, 16_383)];
+    let bytes = |range| SlotStatistics { bytes: Some(900 << 20), ..unknown(range) };
+    let mut snapshot =
+        Snapshot { statistics: halves.map(bytes).into(), ..cluster(&[&halves[..1], &halves[1..]]) };
+    let slots_of_first = |snapshot: &Snapshot| {
+        let after = apply(snapshot, &plan(r#"{ "metric": "bytes" }"#, snapshot, &AMPLE));
+        after.shards[0].slots.iter().map(|it| it.indices().count()).sum::<usize>()
+    };
+    assert_eq!(slots_of_first(&snapshot), 8_192);
+    for node in &mut snapshot.nodes {
+        let gib = if node.shard == snapshot.shards[0].id { 1 } else { 3 };
+        (node.memory_used, node.memory_total) = (Some(900 << 20), Some(gib << 30));
+    }
+    assert!((3_950..4_250).contains(&slots_of_first(&snapshot)), "a quarter");
+    snapshot.shards[1].weight = 101;
+    assert_eq!(slots_of_first(&snapshot), 8_192);
+}
+
+#[test]
 fn plan_without_moves_explains_why() {
     let calm = |settings: &str, snapshot: &Snapshot| {
         let plan = plan(settings, snapshot, &AMPLE);

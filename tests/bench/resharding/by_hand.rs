@@ -1,4 +1,4 @@
-//! Moves slots to the last server with the servers' own commands, and without any check.
+//! Moves slots with the servers' own commands, and without any check.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -8,22 +8,19 @@ use tokio::time::sleep;
 
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
-/// Moves the slots of each source in so many `parts`, one after another.
-pub(super) async fn move_all(
-    servers: &[RedisServer],
-    moves: &[(usize, RangeInclusive<u16>)],
-    parts: u16,
-) {
-    for (source, slots) in moves {
-        let all = Vec::from_iter(slots.clone());
-        for part in all.chunks(all.len().div_ceil(parts.into())) {
-            move_range(servers, &servers[*source], part[0], part[part.len() - 1]).await;
-        }
+/// Makes the moves one after another. Each has the indexes of its source and its target.
+pub(super) async fn move_all(servers: &[RedisServer], moves: &[([usize; 2], RangeInclusive<u16>)]) {
+    for (ends, slots) in moves {
+        move_range(servers, ends.map(|it| &servers[it]), *slots.start(), *slots.end()).await;
     }
 }
 
-async fn move_range(servers: &[RedisServer], source: &RedisServer, first: u16, last: u16) {
-    let target = servers.last().expect("a target");
+async fn move_range(
+    servers: &[RedisServer],
+    [source, target]: [&RedisServer; 2],
+    first: u16,
+    last: u16,
+) {
     let key = (0..)
         .map(|it: u32| it.to_string())
         .find(|it| (first..=last).contains(&hash_slot(it.as_bytes())));
@@ -45,7 +42,7 @@ async fn move_range(servers: &[RedisServer], source: &RedisServer, first: u16, l
     }
     let mut client = source.client().await;
     while !client.call(&["GET", &key]).await.error().is_some_and(|it| it.starts_with("MOVED")) {
-        assert!(began.elapsed() < PATIENCE, "{range} does not move");
+        assert!(began.elapsed() < 5 * PATIENCE, "{range} does not move");
         sleep(LOOK_EVERY).await;
     }
     if source.flavour() == Flavour::Kvrocks {

@@ -69,6 +69,17 @@ impl Scene {
         self.write_pairs(ballast(slots, per_slot)).await;
     }
 
+    /// Waits until no node answers `CLUSTERDOWN`.
+    pub(super) async fn serves(&self) {
+        for node in &self.nodes {
+            self.until("the node serves", async || {
+                let info = node.call(&["CLUSTER", "INFO"]).await.text();
+                info.contains("cluster_state:ok").then_some(()).ok_or(info)
+            })
+            .await;
+        }
+    }
+
     /// Requests a migration that may be refused.
     pub(super) async fn ask_to_migrate(&self, body: Value) -> Reply {
         self.client().post(&format!("{CLUSTER}/migrate"), &body).await
@@ -139,13 +150,33 @@ impl Scene {
 
     /// No master has a slot that is half moved.
     pub(super) async fn has_no_open_slot(&self) {
+        assert_eq!(self.open_slot().await, None);
+    }
+
+    /// What a node says that has a half-moved slot.
+    pub(super) async fn open_slot(&self) -> Option<String> {
         for node in &self.nodes {
             let (command, signs) = match node.flavour() {
                 Flavour::Kvrocks => ("INFO", ["migrating_state: start", "import_state: start"]),
                 _ => ("NODES", ["->-", "-<-"]),
             };
             let shown = node.call(&["CLUSTER", command]).await.text();
-            assert!(!signs.iter().any(|it| shown.contains(it)), "{}: {shown}", node.addr());
+            if signs.iter().any(|it| shown.contains(it)) {
+                return Some(format!("{}: {shown}", node.addr()));
+            }
         }
+        None
     }
+}
+
+/// How often a node has run a command, such as `migrate` or `memory|usage`.
+pub(super) async fn calls(node: &RedisServer, command: &str) -> u64 {
+    let all = node.call(&["INFO", "commandstats"]).await.text();
+    let rest = all.split_once(&format!("cmdstat_{command}:calls="));
+    rest.map_or(0, |(_, rest)| rest.split(',').next().unwrap().parse().unwrap())
+}
+
+/// A figure of a node's `INFO`.
+pub(super) async fn figure(node: &RedisServer, name: &str) -> u64 {
+    node.info(name).await.unwrap().parse().unwrap()
 }

@@ -177,3 +177,27 @@ async fn emptied_sessions_are_reported_and_the_copy_of_their_source_can_be_taken
     assert_eq!(sessions.emptied().await, 0, "{}", scene.story().await);
     assert_eq!(scene.missing().await, 0);
 }
+
+#[tokio::test]
+async fn a_hyperloglog_that_cannot_be_compared_does_not_count_as_whole() {
+    needs_kvrocks!();
+    let mut scene = two_shards(&kvrocks(), 1).await;
+    scene.fill(SLOT..=SLOT, BALLAST).await;
+    config_set(&scene.nodes[0], "migrate-batch-rate-limit-mb", "1").await;
+    let keys = vec![format!("{{{}}}visitors", key_in(SLOT))];
+    let mut counter = Sessions { keys, client: ClusterClient::of(&scene.nodes) };
+    counter.each("PFADD", &["ada", "bob"]).await;
+    counter.each("PEXPIRE", &[TTL_MS]).await;
+    let ends = async {
+        let request = json!({"target": 1, "slot": SLOT, "accept": ["emptied-keys"]});
+        let id = scene.migrate(request).await[0];
+        let has_most = async || {
+            let arrived = scene.nodes[1].keys().await.len();
+            (arrived > BALLAST * 3 / 5).then_some(id).ok_or(arrived)
+        };
+        eventually("more of the slot has arrived than fits into the TTL", has_most).await
+    };
+    scene.job_ends(counter.extend_during(ends).await, "failed").await;
+    scene.trouble("writes-lost").await;
+    assert_eq!(scene.nodes[0].keys().await.len(), BALLAST + 1, "the source keeps its copy");
+}

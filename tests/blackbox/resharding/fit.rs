@@ -1,6 +1,6 @@
 //! The keys must fit into the target's master and replicas, when a move is planned and as it proceeds.
 
-use portolan_tests::{Flavour, RedisServer, Reply, needs_kvrocks};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, Reply, Resp, needs_kvrocks};
 use portolan_types::TroubleKind::MigrationFailed;
 use serde_json::json;
 
@@ -161,4 +161,53 @@ async fn fresh_kvrocks_keys_have_a_size() {
     let estimated: u64 = moves.filter_map(|it| it["estimated_bytes"].as_u64()).sum();
     let written = (64 * 4 * VALUE_BYTES) as u64;
     assert!((written / 2..written * 2).contains(&estimated), "{written} bytes: {plan}");
+}
+
+on_servers!(many_small_keys_count_with_their_overhead: redis_7, redis_8, valkey);
+async fn many_small_keys_count_with_their_overhead(flavour: Flavour) {
+    let scene = two_shards(&RedisOptions::new(flavour), 1).await;
+    let (source, target) = (&scene.nodes[0], &scene.nodes[1]);
+    scene.serves().await;
+    let empty = used_memory(source).await;
+    let script = "for n = 1, 200000 do redis.call('SET', '{b}' .. n, n, 'EX', 3600) end";
+    assert_eq!(source.call(&["EVAL", script, "1", "{b}"]).await, Resp::Nil);
+    // The keys alone would take nine tenths of the limit, and their values far less.
+    let needed = used_memory(source).await - empty;
+    config_set(target, "maxmemory-policy", "allkeys-lru").await;
+    config_set(target, "maxmemory", &(used_memory(target).await + needed * 9 / 10).to_string())
+        .await;
+    scene.set(json!({LIMIT: 100})).await;
+    assert_does_not_fit(&scene.ask_to_migrate(json!({"target": 1, "slot": "3300"})).await);
+
+    config_set(target, "maxmemory", &(needed * 5).to_string()).await;
+    scene.moves(json!({"target": 1, "slot": "3300"})).await;
+    assert_eq!(target.call(&["DBSIZE"]).await.number(), 200_000);
+}
+
+on_servers!(a_hash_with_a_few_big_fields_has_its_real_size: redis_7, valkey);
+async fn a_hash_with_a_few_big_fields_has_its_real_size(flavour: Flavour) {
+    let scene = two_shards(&RedisOptions::new(flavour), 1).await;
+    let source = &scene.nodes[0];
+    scene.serves().await;
+    let script = "for n = 1, 5000 do redis.call('HSET', KEYS[1], n, string.rep('x', n % 1000 == 0 and 1e6 or 70)) end";
+    assert_eq!(source.call(&["EVAL", script, "1", "{b}"]).await, Resp::Nil);
+    let real = source.call(&["MEMORY", "USAGE", "{b}", "SAMPLES", "0"]).await.number();
+    let job = scene.moves(json!({"target": 1, "slot": "3300"})).await;
+    let size = job["size"]["bytes"].as_i64().unwrap();
+    assert!((size - real).abs() < real / 20, "{size} bytes for {real}");
+}
+
+on_servers!(balancing_by_memory_relieves_the_shard_with_the_lower_limit: redis_7);
+async fn balancing_by_memory_relieves_the_shard_with_the_lower_limit(flavour: Flavour) {
+    let mut scene = half_full(flavour, 1).await;
+    let used = used_memory(&scene.nodes[0]).await;
+    for (node, limit) in scene.nodes.iter().zip([used - MIB / 2, 4 * used]) {
+        config_set(node, "maxmemory", &limit.to_string()).await;
+    }
+    assert!(scene.offer(0, &key_in(200), "one more").await.is_err());
+    let request = json!({"policy": "hot-slots", "settings": {"metric": "bytes"}, "dry_run": false});
+    let plan = scene.rebalance(request).await;
+    scene.plan_ends(&plan["id"], "done").await;
+    scene.offer(0, &key_in(200), "one more").await.unwrap();
+    scene.has_lost_nothing().await;
 }

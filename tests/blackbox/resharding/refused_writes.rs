@@ -1,9 +1,9 @@
-//! A target that refuses writes under `min-replicas-to-write` costs no key, and keeps that setting.
+//! A target that refuses writes costs no key, and keeps its `min-replicas-to-write`.
 
-use portolan_tests::{Flavour, RedisServer, Resp, eventually, lacks_redis_8};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, eventually, lacks_redis_8};
 use serde_json::json;
 
-use super::cluster::{MIB, SLOTS, with_data};
+use super::cluster::{MIB, SLOTS, two_shards, with_data};
 use crate::scene::Scene;
 use crate::stage::{CLUSTER, config_set, on_servers};
 
@@ -120,4 +120,35 @@ async fn keys_that_a_target_drops_while_the_leader_stands_still_are_reported() {
     scene.daemon().resume();
     assert!(scene.missing().await > 0);
     assert!(scene.trouble("writes-lost").await.contains("has refused keys"));
+}
+
+// Both servers crash if an import arrives while their last snapshot has failed.
+on_servers!(no_slot_moves_to_a_target_whose_snapshot_has_failed: redis_7, redis_8, valkey);
+async fn no_slot_moves_to_a_target_whose_snapshot_has_failed(flavour: Flavour) {
+    let options =
+        RedisOptions::new(flavour).with("save", "3600 1").with("dbfilename", "blocked.rdb");
+    let mut scene = two_shards(&options, 1).await;
+    scene.fill(0..=63, 32).await;
+    let target = &scene.nodes[1];
+    let saves = async |status: &str| {
+        eventually(&format!("the last snapshot is {status}"), async || {
+            target.call(&["BGSAVE"]).await;
+            let found = target.info("rdb_last_bgsave_status").await.unwrap();
+            (found == status).then_some(()).ok_or(found)
+        })
+        .await;
+    };
+    let snapshot = target.data().join("blocked.rdb");
+    std::fs::create_dir(&snapshot).unwrap();
+    saves("err").await;
+    let id = scene.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
+    let job = scene
+        .job_has("a reason", id, |job| job["reason"].to_string().contains("refuses writes"))
+        .await;
+    assert_eq!((&job["state"], target.keys().await.len()), (&json!("queued"), 0));
+
+    std::fs::remove_dir(snapshot).unwrap();
+    saves("ok").await;
+    scene.job_ends(id, "done").await;
+    scene.has_lost_nothing().await;
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_tests::{Flavour, RedisOptions, Resp};
 use serde_json::json;
 
-use super::cluster::{KEYS, two_shards, with_data};
+use super::cluster::{KEYS, ballast, two_shards, with_data};
 use crate::scene::Scene;
 use crate::stage::{config_set, key_in, on_servers};
 
@@ -78,7 +78,10 @@ async fn no_step_lists_the_slots_that_stay(flavour: Flavour) {
 
 on_servers!(a_plan_measures_each_key_once: redis_7);
 async fn a_plan_measures_each_key_once(flavour: Flavour) {
-    let scene = with_data(flavour, 1).await;
+    // A key that is big enough to have many elements gets a second look.
+    let mut scene = two_shards(&RedisOptions::new(flavour), 1).await;
+    let small = ballast(0..=63, 32).into_iter().map(|(key, _)| (key, "v".repeat(500)));
+    scene.write_pairs(small.collect()).await;
     let plan = scene.plan_to_drain(json!({})).await;
     let moves = plan["moves"].as_array().unwrap().iter();
     assert_eq!(moves.filter_map(|it| it["keys"].as_u64()).sum::<u64>(), KEYS as u64, "{plan}");

@@ -6,8 +6,8 @@ use std::time::Duration;
 use portolan_tests::{Flavour, Network, RedisOptions, RedisServer, Resp, eventually};
 use serde_json::{Value, json};
 
-use super::cluster::{KEYS, MIB, SLOTS};
-use crate::scene::{Scene, brisk, throughout};
+use super::cluster::{KEYS, MIB, SLOTS, refusals, with_data};
+use crate::scene::{Scene, brisk, portolan, throughout};
 use crate::stage::{config_set, on_servers};
 
 const SOURCE: usize = 0;
@@ -150,4 +150,26 @@ async fn the_death_of_a_target_costs_one_step_at_most_and_is_counted(flavour: Fl
     assert!((missing / 2..=missing).contains(&counted), "{missing} keys are lost\n{story}");
     assert!(story.contains(&format!("has lost at least {counted} keys")), "{story}");
     scene.trouble("writes-lost").await;
+}
+
+on_servers!(keys_lose_their_second_copy_only_with_consent: redis_7, kvrocks);
+async fn keys_lose_their_second_copy_only_with_consent(flavour: Flavour) {
+    let scene = with_data(flavour, 2).await;
+    let replica = scene.shown(ITS_REPLICA).await["id"].take();
+    portolan(&scene.group, &format!("node delete ns/c 1 {}", replica.as_str().unwrap())).await;
+    let is_refused =
+        |plan: &Value| refusals(plan).iter().any(|(_, why)| why.contains("--accept single-copy"));
+    let plan = scene.scheduled_plan(json!({})).await;
+    assert!(is_refused(&plan), "{plan}");
+    let plan = scene.rebalance(json!({"policy": "even-slots"})).await;
+    assert!(is_refused(&plan), "{plan}");
+    let (said, _) = crate::command_line::portolan(&scene.group, "migrate ns/c 0-7 --to 1").await;
+    assert!(said.contains("--accept single-copy"), "{said}");
+    assert_eq!(scene.counts().await, [8_192, 8_192]);
+
+    portolan(&scene.group, "migrate ns/c 0-7 --to 1 --accept single-copy --wait").await;
+    // The contract's request knows no consent.
+    scene.moves(json!({"target": 1, "slot": "8-15"})).await;
+    assert_eq!(scene.counts().await, [8_192 - 16, 8_192 + 16]);
+    scene.has_lost_nothing().await;
 }

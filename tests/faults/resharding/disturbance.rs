@@ -87,6 +87,22 @@ pub(crate) async fn cause(
         nodes[0].reconnect_to(&nodes[1]);
         testbed.note("the link is mended");
     }
+    if disturbance == Disturbance::FreezeReplicas {
+        let replicas = [source, target].map(|shard| &testbed.nodes_of(shard)[1]);
+        replicas.iter().for_each(|it| it.pause());
+        testbed.note("the replicas of both ends stand still");
+        sleep(2 * WATCH).await;
+        replicas.iter().for_each(|it| it.resume());
+    }
+    if disturbance == Disturbance::RefuseWrites && testbed.scenario.flavour != Flavour::Kvrocks {
+        for replicas in ["2", "0"] {
+            testbed.nodes_of(target)[0]
+                .call(&["CONFIG", "SET", "min-replicas-to-write", replicas])
+                .await;
+            testbed.note(format!("the target takes writes with {replicas} replicas"));
+            sleep(WATCH).await;
+        }
+    }
     if disturbance.kills() {
         let shard = if disturbance == Disturbance::KillSource { source } else { target };
         let node = kill_master(testbed, shard).await;

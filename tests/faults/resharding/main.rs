@@ -40,8 +40,8 @@ use crate::testbed::Testbed;
 
 /// How many seeds are played at once. Their servers mostly wait.
 const AT_ONCE: usize = 4;
-/// Eight consecutive seeds have every engine, operation and disturbance.
-const SHORT_RUN: u64 = 8;
+/// Nine consecutive seeds have every engine, operation and disturbance.
+const SHORT_RUN: u64 = 9;
 
 #[test]
 fn whatever_disturbs_a_move_it_costs_no_key_unreported() {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::oracle::Figures;
 use crate::scenario::Operation;
-use crate::slots::{Slots, range};
+use crate::slots::{Claims, Slots, range};
 use crate::testbed::Testbed;
 
 /// What [`Operation::Migrate`] moves to the second shard.
@@ -36,6 +36,17 @@ pub(crate) async fn prepare(testbed: &Testbed) {
         }
         Operation::Migrate => {}
     }
+}
+
+/// Sends the first run of the slots that have `moved` back, so that a shard gives what it has just received.
+pub(crate) async fn give_back(testbed: &Testbed, moved: &Slots, now: &Claims, before: &Claims) {
+    let Some(&first) = moved.first() else { return };
+    let ends = |slot| (now.owner(slot), before.owner(slot));
+    let run = (first..).take_while(|slot| moved.contains(slot) && ends(*slot) == ends(first));
+    let slots = format!("{first}-{}", run.take(1_000).last().unwrap());
+    let request = json!({"target": before.owner(first), "slot": slots, "force": true});
+    testbed.insist("POST", "/migrate", &request).await;
+    all_migrations_end(testbed).await;
 }
 
 /// A plan with its migrations, or a single migration.

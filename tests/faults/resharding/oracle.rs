@@ -14,12 +14,12 @@ use portolan_tests::hash_slot;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::dataset::MOST_KEYS_IN_A_SLOT;
+use crate::dataset::{KEY_BYTES, MOST_KEYS_IN_A_SLOT};
 use crate::scenario::{Disturbance, Scenario, Transfer};
 use crate::testbed::Event;
 
-/// At the size of these clusters, a step ends with the slot that brings it to 1,000 keys.
-pub(crate) const STEP_KEYS: usize = 1_000 + MOST_KEYS_IN_A_SLOT;
+/// A small step ends with the slot that brings it to 1 MiB.
+pub(crate) const STEP_KEYS: usize = (1 << 20) / KEY_BYTES + MOST_KEYS_IN_A_SLOT;
 /// How far a count of keys may be off. Sessions lapse, and queues and unanswered writes add keys.
 const KEYS_SLACK: usize = 50;
 /// How far bytes may be off, as a factor. Servers count their own overhead, and clients do not.
@@ -149,6 +149,11 @@ pub(crate) fn lost_step(events: &[Event]) -> Option<RangeInclusive<u16>> {
     })
 }
 
+/// The most keys that the steps of a move have at one time.
+fn keys_under_way(scenario: &Scenario, found: &Findings) -> usize {
+    scenario.small_steps().map_or(found.accepted[1].keys, |steps| steps * STEP_KEYS)
+}
+
 fn consented_evictions(scenario: &Scenario, found: &Findings) -> usize {
     if scenario.may_evict() { found.evicted } else { 0 }
 }
@@ -173,7 +178,7 @@ fn at_most_one_step_is_lost(scenario: &Scenario, found: &Findings) -> Option<Har
     let missing =
         found.audit.missing_old.len().saturating_sub(consented_evictions(scenario, found));
     let lost = missing + found.audit.damaged.len();
-    (lost > STEP_KEYS).then_some(Harm::MoreThanOneStepLost(lost))
+    (lost > keys_under_way(scenario, found)).then_some(Harm::MoreThanOneStepLost(lost))
 }
 
 fn evictions_have_consent(scenario: &Scenario, found: &Findings) -> Option<Harm> {
@@ -204,13 +209,15 @@ fn the_move_finishes(scenario: &Scenario, found: &Findings) -> Option<Harm> {
     (!is_in_order).then(|| Harm::Unfinished(evidence()))
 }
 
-fn steps_are_confirmed(_: &Scenario, found: &Findings) -> Option<Harm> {
-    (found.unconfirmed_keys > STEP_KEYS).then_some(Harm::WentOnUnconfirmed(found.unconfirmed_keys))
+fn steps_are_confirmed(scenario: &Scenario, found: &Findings) -> Option<Harm> {
+    (found.unconfirmed_keys > keys_under_way(scenario, found))
+        .then_some(Harm::WentOnUnconfirmed(found.unconfirmed_keys))
 }
 
-fn the_move_stops(_: &Scenario, found: &Findings) -> Option<Harm> {
+fn the_move_stops(scenario: &Scenario, found: &Findings) -> Option<Harm> {
     let stop = found.stop.as_ref()?;
-    let has_gone_on = stop.keys_until_rest > STEP_KEYS || stop.slots_after_rest > 0;
+    let has_gone_on =
+        stop.keys_until_rest > keys_under_way(scenario, found) || stop.slots_after_rest > 0;
     (stop.refusal.is_some() || has_gone_on).then(|| Harm::DidNotStop(format!("{stop:?}")))
 }
 

@@ -8,7 +8,7 @@ const FLAVOURS: [Flavour; 4] =
     [Flavour::Redis7, Flavour::Redis8, Flavour::Valkey9, Flavour::Kvrocks];
 const OPERATIONS: [Operation; 4] =
     [Operation::ScaleOut, Operation::ScaleIn, Operation::Rebalance, Operation::Migrate];
-const DISTURBANCES: [Disturbance; 7] = [
+const DISTURBANCES: [Disturbance; 9] = [
     Disturbance::None,
     Disturbance::Pause,
     Disturbance::Cancel,
@@ -16,6 +16,8 @@ const DISTURBANCES: [Disturbance; 7] = [
     Disturbance::KillTarget,
     Disturbance::CutLinkAndKillTarget,
     Disturbance::KillSource,
+    Disturbance::FreezeReplicas,
+    Disturbance::RefuseWrites,
 ];
 
 /// The types of `values.lua` that all servers have, besides strings.
@@ -47,6 +49,10 @@ pub(crate) enum Disturbance {
     KillTarget,
     CutLinkAndKillTarget,
     KillSource,
+    /// The replicas of both ends stand still for a while.
+    FreezeReplicas,
+    /// For a while, the target wants more replicas than it has. Kvrocks has no such setting.
+    RefuseWrites,
 }
 
 /// The `maxmemory` of the targets.
@@ -94,6 +100,10 @@ pub(crate) struct Scenario {
     pub(crate) stops_migration: bool,
     pub(crate) max_bytes_per_s: Option<u64>,
     pub(crate) has_replicas: bool,
+    /// Whether the servers lose some of the packets between them.
+    pub(crate) has_lossy_bus: bool,
+    /// Whether a target gives some of its new slots away as soon as the move has ended.
+    pub(crate) has_second_wave: bool,
     /// Whether the servers of an added shard were in the cluster a moment before.
     pub(crate) reuses_servers: bool,
     /// The types in all slots, besides strings.
@@ -122,6 +132,8 @@ impl Scenario {
             stops_migration: false,
             max_bytes_per_s: None,
             has_replicas: false,
+            has_lossy_bus: false,
+            has_second_wave: false,
             reuses_servers: false,
             types: vec!["hash"],
             rare_types: vec![],
@@ -136,7 +148,7 @@ impl Scenario {
         }
     }
 
-    /// Any 112 consecutive seeds have each combination of engine, operation and disturbance. The rest is drawn.
+    /// Any 144 consecutive seeds have each combination of engine, operation and disturbance. The rest is drawn.
     pub(crate) fn of(seed: u64) -> Self {
         let mut dice = Dice(Rng::new(seed));
         let turn = seed as usize;
@@ -183,6 +195,9 @@ impl Scenario {
             Disturbance::Pause if dice.one_in(2) => Limit::TightAfterPause { percent },
             _ => dice.pick(&[Limit::None, roomy, roomy, tight, tight, late, Limit::Full]),
         };
+        self.has_lossy_bus = !self.disturbance.kills() && dice.one_in(3);
+        self.has_second_wave =
+            self.limit == Limit::None && self.operation != Operation::ScaleIn && dice.one_in(2);
         self.accepts_evictions = self.limit == Limit::Full || dice.one_in(4);
         self.eviction_policy = match (self.limit, self.accepts_evictions) {
             (Limit::Full, _) => dice.pick(&["allkeys-lru", "allkeys-random"]),
@@ -199,6 +214,18 @@ impl Scenario {
     /// Whether the size of the move is no reason to refuse it.
     pub(crate) fn fits(&self) -> bool {
         matches!(self.limit, Limit::None | Limit::Roomy { .. }) || self.may_evict()
+    }
+
+    /// How many steps of 1 MiB may be under way at once. `None` if steps grow: only the rate limit, moving key by key, and the
+    /// small buffer that a Redis or Valkey master has for its replica keep them from that.
+    pub(crate) fn small_steps(&self) -> Option<usize> {
+        let is_bounded = self.flavour == Flavour::Redis7
+            || self.flavour != Flavour::Kvrocks && self.has_replicas;
+        let has_two_sources = self.operation == Operation::ScaleOut && !self.has_replicas;
+        match self.max_bytes_per_s {
+            Some(_) => Some(1),
+            None => is_bounded.then_some(1 + usize::from(has_two_sources)),
+        }
     }
 
     pub(crate) fn first_shards(&self) -> usize {
@@ -230,7 +257,7 @@ impl Disturbance {
     }
 
     pub(crate) fn is_fault(self) -> bool {
-        self.cuts() || self.kills()
+        self.cuts() || self.kills() || matches!(self, Self::FreezeReplicas | Self::RefuseWrites)
     }
 }
 

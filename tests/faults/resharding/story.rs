@@ -36,6 +36,7 @@ pub(crate) async fn play(testbed: &mut Testbed, defect: Option<Defect>) -> Findi
     }
     let mut moving = plan(testbed, &weights).await;
     let outset = Outset::of(testbed).await;
+    testbed.impair_bus();
     moving.start(testbed).await;
     let seen = disturbance::cause(testbed, &dataset, &outset, &moving, defect).await;
     if scenario.disturbance == Disturbance::Pause && seen.stop.is_some() {
@@ -56,6 +57,9 @@ pub(crate) async fn play(testbed: &mut Testbed, defect: Option<Defect>) -> Findi
         true => Some(moving.account(testbed).await),
         false => None,
     };
+    if scenario.has_second_wave {
+        operator::give_back(testbed, &moved, &last_claims, &outset.claims).await;
+    }
     let is_drained = moving.refusals.is_empty() && moved == moving.accepted;
     if scenario.operation == Operation::ScaleIn && is_drained {
         testbed.insist("DELETE", "/shards/0", &Value::Null).await;

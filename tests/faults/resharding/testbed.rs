@@ -8,8 +8,8 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_tests::{
-    CLUSTER, Flavour, ManagedCluster, Network, PATIENCE, RedisOptions, RedisServer, Reply, Setup,
-    eventually,
+    CLUSTER, Flavour, ManagedCluster, Network, PATIENCE, RedisOptions, RedisServer, Reply, Resp,
+    Setup, eventually,
 };
 use portolan_types::now_ms;
 use serde::Deserialize;
@@ -23,6 +23,7 @@ use crate::slot_client::SlotClient;
 /// A killed server is found at once, and a slow one on a busy machine is not replaced.
 const CONFIG: &str = "[shards]\nprobe_interval_ms = 250\nprobe_timeout_ms = 2000\n";
 const NODE_TIMEOUT_MS: u64 = 6_000;
+const LOST_PERCENT: u8 = 2;
 
 /// An event of the cluster.
 #[derive(Debug, Clone, Deserialize)]
@@ -39,6 +40,7 @@ pub(crate) struct Testbed {
     pub(crate) cluster: ManagedCluster,
     /// Shard by shard, each with its first master first. Those of a shard that is yet to be added come last.
     pub(crate) nodes: Vec<RedisServer>,
+    network: Option<Arc<Network>>,
     /// All events so far, by their numbers; the cluster keeps only the latest.
     events: Mutex<BTreeMap<u64, Event>>,
     /// What the test has done, and when.
@@ -55,7 +57,8 @@ impl Testbed {
         let first_nodes = scenario.first_shards() * per_shard;
         let added_nodes = if scenario.operation == Operation::ScaleOut { per_shard } else { 0 };
         let hosts = u8::try_from(first_nodes + added_nodes).unwrap();
-        let network = scenario.disturbance.cuts().then(|| Arc::new(Network::new(hosts)));
+        let network = (scenario.disturbance.cuts() || scenario.has_lossy_bus)
+            .then(|| Arc::new(Network::new(hosts)));
         let files = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
         let start = |host: u8| {
             let data = files.path().join(format!("node-{host}"));
@@ -67,6 +70,11 @@ impl Testbed {
             })
         };
         let nodes = join_all((0..hosts).map(start)).await;
+        for node in nodes.iter().filter(|it| it.flavour() != Flavour::Kvrocks) {
+            // Portolan keeps a step to half of the lower limit, which drops no replica within an hour.
+            let limit = ["CONFIG", "SET", "client-output-buffer-limit", "replica 256mb 2mb 3600"];
+            assert_eq!(node.call(&limit).await, Resp::ok());
+        }
         let setup = Setup {
             config: CONFIG.to_owned(),
             members: Some(1),
@@ -80,10 +88,19 @@ impl Testbed {
             scenario: scenario.clone(),
             cluster,
             nodes,
+            network,
             events,
             notes,
             started_ms,
             _files: files,
+        }
+    }
+
+    /// Makes the servers lose packets between them from now on, if the scenario says so.
+    pub(crate) fn impair_bus(&self) {
+        if let Some(network) = self.network.as_ref().filter(|_| self.scenario.has_lossy_bus) {
+            network.lose(LOST_PERCENT);
+            self.note("packets between the servers get lost");
         }
     }
 

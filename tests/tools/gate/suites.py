@@ -165,8 +165,8 @@ OTHERS = [
         "balancing",
         minutes=4,
         modules="balancing",
-        subject="""host/clusters/shards/src/load* host/clusters/shards/src/plans* plugins/hot-slots plugins/spread
-                   plugins/drain""",
+        subject="""host/clusters/shards/src/load* host/clusters/shards/src/moves/plans* plugins/hot-slots
+                   host/clusters/shards/src/moves/balancer* plugins/spread plugins/drain""",
     ),
     stories(
         "dns",

@@ -721,6 +721,7 @@ ui-moved-so-far = 已迁移
 ui-moves = 迁移步骤
 ui-moves-after = 在其后切换
 ui-moves-after-hint = 其他资源，用逗号分隔。
+ui-moves-key-by-key = 键将逐个迁移：{ $reason }
 ui-moving = 切换中
 ui-moving-slots-legend = 迁移的槽位以琥珀色标出。
 ui-name = 名称

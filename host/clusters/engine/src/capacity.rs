@@ -1,6 +1,9 @@
 //! How much a node holds, and how much it may hold.
 
+use std::time::Duration;
+
 use crate::info::{field, keyspace, number};
+use crate::release::Release;
 
 /// A node's data and the limits on it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,6 +23,12 @@ pub struct Capacity {
     pub dropped_commands: Option<u64>,
     /// By how many bytes the replication backlog can still grow. The backlog counts towards `maxmemory`.
     pub backlog_growth: u64,
+    /// Whether the node would drop the keys of an atomic migration while it lacks replicas.
+    pub drops_refused_imports: bool,
+    /// How many replicas are connected to a Redis or Valkey node.
+    pub connected_replicas: usize,
+    /// How long the node's last fork has stalled it.
+    pub fork_time: Duration,
 }
 
 /// One limit of a node, in bytes.
@@ -75,6 +84,12 @@ impl Capacity {
                 0 => 0,
                 _ => count("repl_backlog_size").saturating_sub(count("repl_backlog_histlen")),
             },
+            // `INFO` counts the good replicas exactly if `min-replicas-to-write` is in force, and shows that even where
+            // `CONFIG` is forbidden.
+            drops_refused_imports: field(info, "min_slaves_good_slaves").is_some()
+                && Release::of(info).is_none_or(Release::drops_refused_imports),
+            connected_replicas: info.matches(",state=online").count(),
+            fork_time: Duration::from_micros(count("latest_fork_usec")),
         }
     }
 

@@ -10,10 +10,10 @@ use crate::data_mark::DataMark;
 use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
-use crate::migration::{Migration, Started, Stopped, Transfer};
+use crate::migration::{Method, Mover, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 use crate::standing::StandingConnection;
 use crate::topology::{Pushed, Topology};
 
@@ -130,42 +130,33 @@ pub trait EngineCommands: Engine {
         force: bool,
     ) -> Result<Pushed, NodeError>;
 
-    /// Asks a migration's source master to send the keys of the slots to the target master. Idempotent.
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError>;
-
-    /// The state of the last slot migration from the source master; `None` if there was none since that master started.
-    /// For servers that do not move keys on their own, this call moves some of them.
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
-
-    /// Resumes the migration of a half-moved slot after a failover of the source, by marking the slot again at both
-    /// ends. A client may have written a key at the source after that key had moved, so that both ends have it. The
-    /// target's copy then keeps its name. The source's copy is renamed, with a hash tag and
-    /// [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) in front. Returns the number of such keys.
-    async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
-        Ok(0)
+    /// What moves slots by a method. Fails if the servers do not have that method.
+    fn mover(&self, _: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
+        Err(NodeError::no_migrations())
     }
 
-    /// Ends a slot import for which the source is still connected to the target ([`Arrival::Open`]).
+    /// Brings the keys of slots that were half moved key by key back to their source, for a short time. Meanwhile the
+    /// target owns such a slot. Fails with [`NodeError::Unsupported`] where that is not safe.
+    async fn take_back(&self, _: &Transfer, _slots: &SlotSet) -> Result<(), NodeError> {
+        Err(NodeError::no_migrations())
+    }
+
+    /// Ends a Kvrocks import for which the source is still connected to the target
+    /// ([`Arrival::Open`](crate::Arrival::Open)). That disconnects the target's clients too.
     async fn abort_import(&self, _: &Transfer) -> Result<(), NodeError> {
-        Ok(())
-    }
-
-    /// Makes a running Kvrocks migration fail, if that disturbs no client. The migration may still succeed, so the
-    /// caller goes on polling it.
-    async fn interrupt(&self, _: &Transfer) -> Result<(), NodeError> {
-        Ok(())
+        Err(NodeError::no_migrations())
     }
 
     /// Tells a Kvrocks source that the slots which it has just sent belong to the target, in such a way that their keys
     /// stay on its disk. Idempotent.
     async fn keep_sent_keys(&self, _: &Transfer) -> Result<(), NodeError> {
-        Ok(())
+        Err(NodeError::no_migrations())
     }
 
     /// Makes a master send its replicas something that changes no data, so that their positions show whether they still
     /// hear from it.
     async fn prompt_replicas(&self, _: &NodeAccess) -> Result<(), NodeError> {
-        Ok(())
+        Err(NodeError::no_migrations())
     }
 
     /// Disconnects the clients that a migration or a pause of writes has left without an answer, and returns their
@@ -185,9 +176,6 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Stops a migration. Slots that already have the new owner stay there.
-    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError>;
-
     /// Pauses a node's writes for a time, or until [`EngineCommands::resume`].
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError>;
 
@@ -201,12 +189,6 @@ pub trait EngineCommands: Engine {
     /// remaining nodes.
     async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
         self.reset(node).await
-    }
-
-    /// Cancels the migration of the transfer's half-moved slots. Affects only slots that have no key on the target node
-    /// yet.
-    async fn close_untouched(&self, _: &Transfer) -> Result<(), NodeError> {
-        Ok(())
     }
 
     /// Opens a spare connection to a master and keeps it idle. If the master stalls, a command that blocks its writes

@@ -9,6 +9,9 @@ use tokio::time::{Instant, sleep};
 pub enum Depth {
     /// Measures whole slots from the start of the range, until they have this many keys or bytes.
     Step { keys: u64, bytes: u64 },
+    /// Like `Step`, but only counts the keys, and gives each the average size at its node. Kvrocks cannot count without
+    /// reading, so it measures them.
+    Count { keys: u64, bytes: u64 },
     /// Covers the whole range. What is not measured by this time is estimated from what was. The server is left alone for
     /// half of the time.
     Until(Instant),
@@ -20,8 +23,24 @@ impl Depth {
     /// Measures every key of the range.
     pub const ALL: Self = Self::Step { keys: u64::MAX, bytes: u64::MAX };
 
+    /// Counts every key of the range.
+    pub const COUNT_ALL: Self = Self::Count { keys: u64::MAX, bytes: u64::MAX };
+
+    /// The keys and bytes at which measuring ends, if a step waits for it.
+    fn bounds(self) -> Option<(u64, u64)> {
+        match self {
+            Self::Step { keys, bytes } | Self::Count { keys, bytes } => Some((keys, bytes)),
+            Self::Until(_) | Self::Survey(_) => None,
+        }
+    }
+
     pub(crate) fn is_reached_by(self, keys: u64, bytes: u64) -> bool {
-        matches!(self, Self::Step { keys: most_keys, bytes: most_bytes } if keys >= most_keys || bytes >= most_bytes)
+        self.bounds()
+            .is_some_and(|(most_keys, most_bytes)| keys >= most_keys || bytes >= most_bytes)
+    }
+
+    pub(crate) fn is_step(self) -> bool {
+        self.bounds().is_some()
     }
 
     pub(crate) fn is_late(self) -> bool {
@@ -36,7 +55,7 @@ impl Depth {
     pub(crate) async fn paced<T>(self, requests: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let answers = requests.await;
-        if !matches!(self, Self::Step { .. }) {
+        if !self.is_step() {
             sleep(began.elapsed()).await;
         }
         answers
@@ -70,6 +89,8 @@ pub struct Contents {
     pub left_from: Option<u16>,
     /// Whether some figures are extrapolated from other keys.
     pub is_estimate: bool,
+    /// Whether a collection was too big to measure all its elements without stalling clients.
+    pub is_sampled: bool,
     /// Only for a [`Depth::Survey`]: the keys with the most bytes.
     pub biggest: TopKeys,
     /// Only for a [`Depth::Survey`] of a server that evicts by frequency: the keys with the highest `OBJECT FREQ`.
@@ -85,12 +106,11 @@ pub struct SlotContents {
     pub bytes: u64,
     /// The size of the biggest key that was measured.
     pub biggest_key_bytes: u64,
-    /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`]. A [`Depth::Survey`]
-    /// does not estimate it.
+    /// About how long the biggest key stalls both masters if it moves by [`Method::KeyByKey`](crate::Method::KeyByKey).
     pub stall: Duration,
     /// Only for Kvrocks: whether one of the keys is a stream.
     pub has_stream: bool,
-    /// Only for Kvrocks: the type of a key that [`Method::Commands`] would drop.
+    /// Only for Kvrocks: the type of a key that a migration by commands would drop.
     pub unsendable: Option<String>,
     /// Only for Kvrocks: the keys whose elements are stored apart from their header. They are listed only for a
     /// [`Depth::Step`].
@@ -100,25 +120,6 @@ pub struct SlotContents {
 impl SlotContents {
     /// The size from which a key's type is looked up, to estimate its stall.
     pub(crate) const BIG_KEY_BYTES: u64 = 1 << 20;
-
-    /// Whether one of the keys is big enough to have a [`stall`](Self::stall).
-    pub fn has_big_key(&self) -> bool {
-        self.biggest_key_bytes >= Self::BIG_KEY_BYTES
-    }
-}
-
-/// How the keys of a migration travel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Method {
-    /// The servers move the slots in the background, whatever the types and sizes of their keys.
-    Native,
-    /// Like `Native`, once Portolan has set `migrate-type raw-key-value` at the Kvrocks source.
-    NativeOnceSet,
-    /// `MIGRATE` moves each key in one piece, and neither master serves anybody meanwhile. The other nodes declare a
-    /// master failed after `node_timeout`.
-    KeyByKey { node_timeout: Option<Duration> },
-    /// Kvrocks replays the keys as commands, and drops those for whose type it has no command.
-    Commands,
 }
 
 /// The remaining life of a key.
@@ -129,4 +130,13 @@ pub enum Ttl {
     Left(Duration),
     /// The key has no TTL.
     Endless,
+}
+
+/// What has become of Kvrocks collections whose TTL may have run out while they were sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Emptied {
+    /// How many return fewer elements than their stated length.
+    pub keys: u64,
+    /// How many are of a type without a length, such as a bitmap, so that they cannot be shown to be whole.
+    pub doubtful: u64,
 }

@@ -6,13 +6,13 @@ use async_trait::async_trait;
 use portolan_types::{Message, message};
 
 use crate::capacity::Capacity;
-use crate::contents::{Contents, Depth, Method, Ttl};
+use crate::contents::{Contents, Depth, Emptied, Ttl};
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::key_comparison::KeyComparison;
 use crate::link;
-use crate::migration::{Arrival, Transfer};
+use crate::migration::{Choice, StepTerms, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
@@ -206,31 +206,14 @@ pub trait Engine: Send + Sync {
     /// The topology that a node knows; none if it belongs to no cluster.
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError>;
 
-    /// Whether a failover of this master would lose track of the slots that it is in the middle of migrating, because
-    /// its replicas are not told about running migrations.
-    async fn forgets_open_slots(&self, _: &NodeAccess) -> Result<bool, NodeError> {
-        Ok(false)
-    }
-
-    /// Whether migrated slots have arrived at the migration's target. The source cannot tell for sure: it forgets a
-    /// migration when it restarts. Sending the slots again would overwrite what the target has written since.
-    async fn arrival(&self, _: &Transfer) -> Result<Arrival, NodeError> {
-        Ok(Arrival::No)
-    }
-
-    /// Whether a migration's source master remembers that it has sent exactly these slots since it started.
-    async fn was_sent(&self, _: &Transfer) -> Result<bool, NodeError> {
-        Ok(false)
-    }
-
     /// Detects a master that still refuses writes to some of `slots`, because it once migrated them away and has since
-    /// got them back. Returns the slot range of that migration, or `None` if the master accepts writes.
+    /// got them back. Returns the slot range of that migration, or `None` if the master accepts writes. Only for Kvrocks.
     async fn write_forbidden_slots(
         &self,
         _: &NodeAccess,
         _slots: &SlotSet,
     ) -> Result<Option<SlotRange>, NodeError> {
-        Ok(None)
+        Err(NodeError::no_migrations())
     }
 
     /// How much a node holds, and its limits.
@@ -245,22 +228,22 @@ pub trait Engine: Send + Sync {
         _: SlotRange,
         _: Depth,
     ) -> Result<Contents, NodeError> {
-        Ok(Contents::default())
+        Err(NodeError::no_migrations())
     }
 
-    /// How [`EngineCommands::migrate`](crate::EngineCommands::migrate) would move the keys of a transfer.
-    async fn method(&self, _: &Transfer) -> Result<Method, NodeError> {
-        Ok(Method::Native)
+    /// Chooses the method by which the slots of a transfer may move.
+    async fn choose(&self, _: &Transfer, _: StepTerms) -> Result<Choice, NodeError> {
+        Err(NodeError::no_migrations())
     }
 
     /// The TTL of each of these keys. Only for Kvrocks.
     async fn ttls(&self, _: &NodeAccess, _keys: &[Vec<u8>]) -> Result<Vec<Ttl>, NodeError> {
-        Ok(vec![])
+        Err(NodeError::no_migrations())
     }
 
-    /// How many of these keys return fewer elements than their stated length. Only for Kvrocks.
-    async fn count_emptied(&self, _: &NodeAccess, _keys: &[Vec<u8>]) -> Result<u64, NodeError> {
-        Ok(0)
+    /// Compares the length of each of these keys with its elements. Only for Kvrocks.
+    async fn count_emptied(&self, _: &NodeAccess, _keys: &[Vec<u8>]) -> Result<Emptied, NodeError> {
+        Err(NodeError::no_migrations())
     }
 
     /// The blocking command of each client that might wait for ever if its key left this node, and that

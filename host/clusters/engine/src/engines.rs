@@ -6,6 +6,7 @@ use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
+use crate::migration::{Method, Report, Transfer};
 use crate::node::{Inspection, NodeAccess, NodeError};
 use crate::redis::Redis;
 use crate::standalone::Standalone;
@@ -53,6 +54,14 @@ impl Engines {
             (EngineKind::Redis, ClusterMode::Sharded) => &*self.redis,
             (EngineKind::Kvrocks, ClusterMode::ReplicaSet) => &*self.standalone_kvrocks,
             (EngineKind::Redis, ClusterMode::ReplicaSet) => &*self.standalone_redis,
+        }
+    }
+
+    /// What the two ends say about a transfer by this method. It changes nothing.
+    pub async fn report(&self, kind: EngineKind, method: Method, transfer: &Transfer) -> Report {
+        match self.commands(kind, ClusterMode::Sharded).mover(method) {
+            Ok(mover) => mover.report(transfer).await,
+            Err(error) => Report::failed(error),
         }
     }
 

@@ -32,11 +32,6 @@ impl EngineKind {
             Self::Redis => DataUnit::Bytes,
         }
     }
-
-    /// Whether the servers have a command that stops a running migration.
-    pub fn can_stop_migrations(self) -> bool {
-        self == Self::Redis
-    }
 }
 
 /// The unit in which a replica's lag or a loss of data is counted.

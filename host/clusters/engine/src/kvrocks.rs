@@ -26,7 +26,7 @@ use self::text::{parse_nodes, parse_version};
 use crate::capacity::Capacity;
 use crate::clusterx::Clusterx;
 use crate::commands::EngineCommands;
-use crate::contents::{Contents, Depth, Method, Ttl};
+use crate::contents::{Contents, Depth, Emptied, Ttl};
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
@@ -35,7 +35,7 @@ use crate::functions;
 use crate::info::{field, number, replication, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
-use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
+use crate::migration::{Choice, Method, Mover, StepTerms, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::profile::{Asked, Profile};
@@ -196,17 +196,6 @@ impl Engine for Kvrocks {
         Ok(Some(Topology { version, members, ..Topology::default() }))
     }
 
-    async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        self.has_arrived(transfer).await
-    }
-
-    async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
-        let last = self.poll_migration(transfer).await?;
-        Ok(last.is_some_and(|last| {
-            last.slots == transfer.slots && last.state == MigrationState::Succeeded
-        }))
-    }
-
     async fn write_forbidden_slots(
         &self,
         node: &NodeAccess,
@@ -244,7 +233,7 @@ impl Engine for Kvrocks {
         self.measure(node, slots, depth).await
     }
 
-    async fn method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+    async fn choose(&self, transfer: &Transfer, _: StepTerms) -> Result<Choice, NodeError> {
         self.choose_method(transfer).await
     }
 
@@ -252,7 +241,11 @@ impl Engine for Kvrocks {
         self.read_ttls(node, keys).await
     }
 
-    async fn count_emptied(&self, node: &NodeAccess, keys: &[Vec<u8>]) -> Result<u64, NodeError> {
+    async fn count_emptied(
+        &self,
+        node: &NodeAccess,
+        keys: &[Vec<u8>],
+    ) -> Result<Emptied, NodeError> {
         self.find_emptied(node, keys).await
     }
 
@@ -335,13 +328,11 @@ impl EngineCommands for Kvrocks {
         self.push_topology(node, id, topology, force).await
     }
 
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.begin(transfer).await
-    }
-
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        let info = self.text(&transfer.source, &["CLUSTER", "INFO"]).await?;
-        Ok(text::parse_migration(&info))
+    fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
+        match method {
+            Method::Kvrocks => Ok(Box::new(self.clone())),
+            Method::Atomic | Method::KeyByKey => Err(NodeError::no_migrations()),
+        }
     }
 
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
@@ -350,10 +341,6 @@ impl EngineCommands for Kvrocks {
         let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
         let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
         killed.await.map(drop)
-    }
-
-    async fn interrupt(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.cut_import(transfer).await
     }
 
     async fn keep_sent_keys(&self, transfer: &Transfer) -> Result<(), NodeError> {
@@ -366,11 +353,6 @@ impl EngineCommands for Kvrocks {
 
     async fn free_clients(&self, node: &NodeAccess, ago: Duration) -> Result<usize, NodeError> {
         self.disconnect_stream_readers(node, ago).await
-    }
-
-    async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
-        // Kvrocks has no command to stop a migration, so the migration runs to its end.
-        Ok(Stopped::NotYet)
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {

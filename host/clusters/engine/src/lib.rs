@@ -4,7 +4,8 @@
 //! slots from one node to another. An engine decides nothing: its caller supplies the desired topology.
 //!
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
-//! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
+//! * `node`, `figures`, `topology`, `forks`, `failover`: the arguments and results of an engine.
+//! * `migration`: the three methods by which slots move, and the table that chooses among them.
 //! * `contents`, `capacity`: what the slots of a migration hold, and what its target has room for. `clients`: who is
 //!   connected to a node.
 //! * `strays`: finds the writes that only a future replica has.
@@ -78,7 +79,7 @@ pub use self::abandoned::release_abandoned;
 pub use self::capacity::{Capacity, Eviction, Limit, LimitKind};
 pub use self::clients::STRANDED_AFTER;
 pub use self::commands::EngineCommands;
-pub use self::contents::{Contents, Depth, Method, SlotContents, TopKeys, Ttl};
+pub use self::contents::{Contents, Depth, Emptied, SlotContents, TopKeys, Ttl};
 pub use self::data_mark::{DataMark, MARK_LIBRARY};
 pub use self::disk::DiskRoom;
 pub use self::engine::Engine;
@@ -91,7 +92,8 @@ pub use self::keyslot::{hash_slot, slot_of};
 pub use self::kind::{ClusterMode, DataUnit, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{
-    Arrival, CONFLICT_PREFIX, Migration, MigrationState, Started, Stopped, Transfer,
+    Arrival, CONFLICT_PREFIX, Carried, Choice, Claim, Method, Migration, MigrationState, Mover,
+    Report, Sent, StepTerms, Transfer,
 };
 pub use self::names::{InvalidName, NodeAddr, NodeId, SetTag};
 pub use self::node::{

@@ -1,13 +1,50 @@
-//! Migrations: slots move from one master to another.
+//! How slots move from one master to another: the methods, and what the two ends report.
 
+mod choice;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use portolan_types::Message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
+pub(crate) use self::choice::RedisEnds;
+pub use self::choice::{Choice, StepTerms};
+use crate::contents::SlotContents;
 use crate::names::NodeId;
-use crate::node::NodeAccess;
+use crate::node::{NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet};
 
 /// The prefix with which the second copy of a key is renamed when the key existed at both ends of a migration.
 pub const CONFLICT_PREFIX: &str = "portolan-conflict:";
+
+/// How the keys of a migration travel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "MigrationMethod")]
+pub enum Method {
+    /// Redis or Valkey copies the slots in the background, and hands them over at once.
+    Atomic,
+    /// `MIGRATE` moves the keys in batches. Neither master serves anybody during a batch.
+    KeyByKey,
+    /// Kvrocks copies the slots in the background. The source keeps its keys until a topology names the new owner.
+    Kvrocks,
+}
+
+/// Moves slots by one [`Method`]. Each call may be repeated, and none decides whether it is safe to make.
+#[async_trait]
+pub trait Mover: Send + Sync {
+    /// What both ends say about a transfer. It changes nothing.
+    async fn report(&self, transfer: &Transfer) -> Report;
+
+    /// Asks the servers to move the slots. Key by key, it moves keys for a short time.
+    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError>;
+
+    /// Works towards a state in which nothing is in transit. Slots may still arrive, so only a later report shows how the
+    /// transfer has ended.
+    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError>;
+}
 
 /// The slots to move, and the masters between which they move.
 #[derive(Clone)]
@@ -15,89 +52,145 @@ pub struct Transfer {
     pub slots: SlotRange,
     /// Address and credentials of the master that gives up the slots.
     pub source: NodeAccess,
-    /// The node id of the master that gives up the slots.
     pub source_id: NodeId,
     /// Address and credentials of the master that receives the slots.
     pub target: NodeAccess,
-    /// The node id of the master that receives the slots.
     pub target_id: NodeId,
-    /// How many attempts at this slot migration have failed so far.
-    pub attempts: u32,
+    /// What was just measured in the slots, in their order. A slot that is not listed is measured before it moves key by key.
+    pub measured: Arc<[SlotContents]>,
+    /// Whether both masters were replaced since the transfer began. A Redis replica does not inherit the marks of open slots.
+    pub has_lost_marks: bool,
 }
 
-/// The source's reply to the request for a migration.
+impl Transfer {
+    /// A transfer between two masters, each given by its id and its access.
+    pub fn new(
+        slots: SlotRange,
+        (source_id, source): (NodeId, NodeAccess),
+        (target_id, target): (NodeId, NodeAccess),
+    ) -> Self {
+        let measured = Arc::default();
+        Self { slots, source, source_id, target, target_id, measured, has_lost_marks: false }
+    }
+}
+
+/// The result of [`Mover::send`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Started {
-    /// The migration is running.
-    Accepted,
-    /// The source has already sent these slots away, and waits for a topology that names the new owner.
-    AlreadyMigrated,
-    /// The source is running another migration.
+pub enum Sent {
+    /// The servers are moving the slots.
+    Begun,
+    /// One of the servers is running another migration.
     Busy,
+    /// The Kvrocks source has sent some of these slots before, and does not send them again until it has sent others.
+    Forbidden,
+    /// Keys have moved one by one.
+    Carried(Carried),
 }
 
-/// The state of a migration.
+/// The keys that one call has moved.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Carried {
+    pub keys: u64,
+    /// How many keys had different values at the two ends. The target's value keeps its name, and the source's gets a hash
+    /// tag and [`CONFLICT_PREFIX`] in front.
+    pub conflicts: u64,
+}
+
+/// What the two ends say about a transfer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    pub source: Result<Claim, NodeError>,
+    pub target: Result<Claim, NodeError>,
+    /// Redis and Valkey: the newest atomic migration of these slots. Kvrocks: the source's last migration, of any slots.
+    pub task: Option<Migration>,
+    /// Only for Kvrocks: the slots of the target's last import, and what has become of it.
+    pub import: Option<(SlotRange, Arrival)>,
+}
+
+impl Report {
+    /// The report of two ends that could not be asked.
+    pub fn failed(error: NodeError) -> Self {
+        Self { source: Err(error.clone()), target: Err(error), task: None, import: None }
+    }
+
+    /// The report of a Kvrocks source's last migration, and of its target's last import.
+    pub(crate) fn of_kvrocks(
+        export: Result<Option<Migration>, NodeError>,
+        import: Result<Option<(SlotRange, Arrival)>, NodeError>,
+    ) -> Self {
+        Self {
+            source: export.clone().map(|_| Claim::default()),
+            target: import.clone().map(|_| Claim::default()),
+            task: export.ok().flatten(),
+            import: import.ok().flatten(),
+        }
+    }
+
+    /// What the Kvrocks target says about exactly these slots.
+    pub fn arrival(&self, slots: SlotRange) -> Arrival {
+        self.import.filter(|(of, _)| *of == slots).map_or(Arrival::No, |(_, arrival)| arrival)
+    }
+
+    /// Whether the last migration has sent exactly these slots.
+    pub fn was_sent(&self, slots: SlotRange) -> bool {
+        let task = self.task.as_ref();
+        task.is_some_and(|it| it.slots == slots && it.state == MigrationState::Succeeded)
+    }
+}
+
+/// What one Redis or Valkey master says about the slots of a transfer. Kvrocks leaves their ownership to Portolan, and
+/// claims nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Claim {
+    /// The slots that belong to the target.
+    pub moved: SlotSet,
+    /// The slots that are marked as migrating or importing.
+    pub open: SlotSet,
+}
+
+/// The state of a migration that the servers carry out themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationState {
-    /// Keys are being moved.
+    /// Keys are being moved, or the server is waiting to move them.
     Running,
-    /// All keys have arrived at the target. The topology still has to be updated.
+    /// All keys have arrived at the target.
     Succeeded,
+    /// The migration has failed, and Redis begins it again until it is cancelled.
+    Retrying,
     /// The migration ended without success; the source still has everything.
     Failed,
 }
 
-/// A migration as its source reports it. Some servers report it until the next migration or a restart.
+/// A migration as a server lists it. Some servers list it until the next migration or a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
     pub slots: SlotRange,
     /// The master that receives the slots.
     pub destination: NodeId,
     pub state: MigrationState,
-    /// The slots that already have the new owner, if they move one by one.
-    pub moved: SlotSet,
-    /// How many keys have moved since the migration was last polled, if known.
-    pub keys: Option<u64>,
     /// How many bytes are still to move, if known.
     pub bytes_left: Option<u64>,
-    /// Why the migration failed, in the server's words.
+    /// Why the migration has failed or waits, in the server's words.
     pub reason: Option<Message>,
 }
 
 impl Migration {
-    /// Creates a migration report without details of progress or failure.
+    /// A migration without details of progress or failure.
     pub fn new(slots: SlotRange, destination: NodeId, state: MigrationState) -> Self {
-        Self {
-            slots,
-            destination,
-            state,
-            moved: SlotSet::default(),
-            keys: None,
-            bytes_left: None,
-            reason: None,
-        }
+        Self { slots, destination, state, bytes_left: None, reason: None }
     }
 }
 
-/// Whether migrated slots have arrived, as their target reports it.
+/// Whether slots have arrived, as their Kvrocks target reports it. The source cannot tell for sure, because it forgets a
+/// migration when it restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arrival {
     /// The slots have not arrived completely, and no import is running.
     No,
-    /// The slot migration is still in progress: its source is connected to the target node, and may yet complete it.
+    /// The source is connected to the target, and may yet complete the import.
     Open,
-    /// The target node remembers that it has imported the migrated slots since it started, but it does not serve them
-    /// at present.
+    /// The target has imported the slots since it started, but does not serve them at present.
     Remembered,
     /// The slots have arrived, and the target serves them.
     Served,
-}
-
-/// The result of a request to stop a migration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stopped {
-    /// The migration has stopped, and every slot has one owner.
-    Yes,
-    /// The migration has not stopped yet; the caller should ask again.
-    NotYet,
 }

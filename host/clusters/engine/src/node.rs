@@ -139,6 +139,11 @@ impl NodeError {
         Self::Unreachable(NoAnswer::Failed(reason))
     }
 
+    /// The error of an engine that is asked for a part of a migration which its servers do not have.
+    pub(crate) fn no_migrations() -> Self {
+        Self::Unsupported(message!("node-cannot-move-slots-so", "cannot move slots in this way"))
+    }
+
     /// Whether the node is gone from its address: nothing answers there, or a different server does. Any other error
     /// shows that the node is alive.
     pub fn is_absence(&self) -> bool {

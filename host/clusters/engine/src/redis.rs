@@ -3,7 +3,7 @@
 //! the differences without losing data.
 //!
 //! The nodes decide who owns a slot: it changes its owner only together with its keys, by a migration
-//! ([`migrate`], [`key_by_key`]).
+//! ([`atomic`], [`key_by_key`]).
 
 mod atomic;
 mod batches;
@@ -21,6 +21,7 @@ mod probe;
 mod promote;
 mod topology;
 mod turns;
+mod undo;
 mod view;
 mod withhold;
 mod writes;
@@ -32,17 +33,19 @@ use async_trait::async_trait;
 use portolan_types::{Message, message};
 use redis::FromRedisValue;
 
+use self::atomic::Atomic;
 use self::batches::Batches;
 pub(crate) use self::fence::ReplicaQuorum;
 use self::flushes::FlushCounts;
 pub(crate) use self::hold::own_password;
+use self::key_by_key::KeyByKey;
 use self::turns::Turns;
 use self::view::GossipView;
 use self::writes::LastWrites;
 use crate::capacity::Capacity;
 use crate::clients;
 use crate::commands::EngineCommands;
-use crate::contents::{Contents, Depth, Method, TopKeys};
+use crate::contents::{Contents, Depth, TopKeys};
 use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
@@ -52,14 +55,14 @@ use crate::info::{field, without_cluster_mode};
 use crate::key_comparison::{self, KeyComparison};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
-use crate::migration::{Migration, Started, Stopped, Transfer};
+use crate::migration::{Choice, Method, Mover, StepTerms, Transfer};
 use crate::names::NodeAddr;
 use crate::names::NodeId;
 use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::{Asked, KnownCommands, Profile};
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::storage::{self, Durability};
 use crate::topology::{Pushed, Topology};
@@ -70,8 +73,6 @@ use crate::{rehearsal, risks, write_test};
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// How long to wait for the answer to a command that moves keys. The server does nothing else meanwhile.
 const MOVING: Duration = Duration::from_secs(30);
-/// The first major release of Valkey that tells its replicas which slots are half moved.
-const REPLICATES_OPEN_SLOTS: u32 = 8;
 
 /// The engine for Redis and Valkey.
 #[derive(Clone)]
@@ -79,6 +80,8 @@ pub struct Redis {
     pub(crate) links: NodeConnections,
     /// Connections with a longer timeout, for commands that can take long.
     slow_links: NodeConnections,
+    /// Connections for `CLUSTER SETSLOT`. Valkey answers it only when its replicas have, and probes must not wait for that.
+    slot_links: NodeConnections,
     turns: Turns,
     batches: Batches,
     last_writes: LastWrites,
@@ -92,6 +95,7 @@ impl Redis {
         Self {
             links: NodeConnections::new(client_name),
             slow_links: NodeConnections::patient(client_name, MOVING),
+            slot_links: NodeConnections::new(client_name),
             turns: Turns::default(),
             batches: Batches::default(),
             last_writes: LastWrites::default(),
@@ -246,10 +250,6 @@ impl Engine for Redis {
         rehearsal::admits_replica(EngineKind::Redis, node, login).await
     }
 
-    async fn forgets_open_slots(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        Ok(self.valkey_release(node).await? < Some(REPLICATES_OPEN_SLOTS))
-    }
-
     async fn peers(&self, node: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
         Ok(self.view(node).await?.peers())
     }
@@ -280,8 +280,8 @@ impl Engine for Redis {
         self.measure(node, slots, depth).await
     }
 
-    async fn method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
-        self.choose_method(transfer).await
+    async fn choose(&self, transfer: &Transfer, terms: StepTerms) -> Result<Choice, NodeError> {
+        self.choose_method(transfer, terms).await
     }
 
     async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
@@ -339,10 +339,6 @@ impl EngineCommands for Redis {
         self.copy_anew(replica, topology).await.map(|()| 0)
     }
 
-    async fn close_untouched(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.close_empty_slots(transfer).await
-    }
-
     async fn load_functions(&self, node: &NodeAccess, code: &str) -> Result<(), NodeError> {
         functions::load(&self.links, node, code).await
     }
@@ -357,10 +353,6 @@ impl EngineCommands for Redis {
 
     async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
         self.set_withholding(node, withholds).await
-    }
-
-    async fn reopen(&self, transfer: &Transfer) -> Result<u64, NodeError> {
-        self.reopen_slots(transfer).await
     }
 
     async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
@@ -382,16 +374,16 @@ impl EngineCommands for Redis {
         self.push_topology(node, id, topology, force).await
     }
 
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.start_transfer(transfer).await
+    fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
+        match method {
+            Method::Atomic => Ok(Box::new(Atomic(self))),
+            Method::KeyByKey => Ok(Box::new(KeyByKey(self))),
+            Method::Kvrocks => Err(NodeError::no_migrations()),
+        }
     }
 
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        self.poll_transfer(transfer).await
-    }
-
-    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.stop_transfer(transfer).await
+    async fn take_back(&self, transfer: &Transfer, slots: &SlotSet) -> Result<(), NodeError> {
+        self.undo(transfer, slots).await
     }
 
     async fn prompt_replicas(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -16,6 +16,9 @@ pub struct Release {
 }
 
 impl Release {
+    /// The first major release of Valkey that tells its replicas which slots are half moved.
+    pub(crate) const REPLICATES_OPEN_SLOTS: u16 = 8;
+
     /// Reads the release from `INFO`. `valkey_version` takes precedence, because Valkey also reports the Redis release
     /// that it is compatible with.
     pub fn of(info: &str) -> Option<Self> {
@@ -53,6 +56,11 @@ impl Release {
     /// refuses, and completes the migration (redis/redis#16176).
     pub(crate) fn drops_refused_imports(self) -> bool {
         !self.is_valkey && (self.major, self.minor) < (8, 12)
+    }
+
+    /// Whether a master tells its replicas which slots are half moved. It then waits for them at each `CLUSTER SETSLOT`.
+    pub fn replicates_open_slots(self) -> bool {
+        self.is_valkey && self.major >= Self::REPLICATES_OPEN_SLOTS
     }
 
     /// Whether this release can load a full copy from `sender`, or keys that `sender` migrates.

@@ -164,6 +164,12 @@ impl SlotSet {
         self.without(&self.without(other))
     }
 
+    /// The slots that are in either set.
+    #[must_use]
+    pub fn union(&self, other: &SlotSet) -> Self {
+        [self.ranges(), other.ranges()].concat().into()
+    }
+
     /// Whether all slots of `range` are in the set.
     pub fn contains(&self, range: SlotRange) -> bool {
         self.0.iter().any(|own| own.first <= range.first && range.last <= own.last)

@@ -32,7 +32,6 @@ use crate::key_comparison::KeyComparison;
 use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
 use crate::link::{NodeConnections, command};
-use crate::migration::{Migration, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
@@ -409,18 +408,6 @@ impl EngineCommands for Standalone {
         Ok(if had_it { Pushed::Unchanged } else { Pushed::Changed })
     }
 
-    async fn migrate(&self, _: &Transfer) -> Result<Started, NodeError> {
-        Err(no_slots())
-    }
-
-    async fn poll_migration(&self, _: &Transfer) -> Result<Option<Migration>, NodeError> {
-        Err(no_slots())
-    }
-
-    async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
-        Err(no_slots())
-    }
-
     async fn free_clients(&self, node: &NodeAccess, ago: Duration) -> Result<usize, NodeError> {
         self.server().free_clients(node, ago).await
     }
@@ -469,11 +456,4 @@ fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId
     member.map(|it| &it.id).ok_or_else(|| {
         NodeError::Refused(message!("node-it-is-not-in-its", "it is not in its topology"))
     })
-}
-
-fn no_slots() -> NodeError {
-    NodeError::WrongServer(message!(
-        "node-not-cluster-mode-no-slots",
-        "is not in cluster mode, and has no slots"
-    ))
 }

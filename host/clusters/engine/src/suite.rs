@@ -48,11 +48,6 @@ pub trait Stage {
     /// The kind of database server that this test environment starts.
     fn kind(&self) -> EngineKind;
 
-    /// Whether the engine can stop a running migration.
-    fn can_stop_migrations(&self) -> bool {
-        self.kind().can_stop_migrations()
-    }
-
     /// Starts an empty node that is in no cluster.
     async fn node(&self) -> NodeAccess;
 

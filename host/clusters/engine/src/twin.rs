@@ -11,7 +11,7 @@
 //!   writes to them until a topology gives them to another node, or it restarts.
 //! * A node that is killed comes back with the data and the topology that are on its disk.
 //!
-//! Unlike Kvrocks, the twin can stop a migration, so that tests need no second double. It is simpler in other points:
+//! The twin is simpler than Kvrocks:
 //! keys hold strings that are never deleted, and a slot that a topology does not name has no owner.
 //!
 //! This in-memory test double runs no tasks and takes its time from Tokio: whatever is due happens when a node is next

@@ -9,7 +9,7 @@
 //! * `exit_watchers` detect between rounds that a master's process has exited, and block the writes of a replaced
 //!   master that hangs. `holds` remembers the blocks on replication and writes that a probe of the node does not show.
 //!   `sentinel_watch` finds out whether Sentinels are in charge of failovers.
-//! * `migrate`, `rebalance` and `removed` run in parallel with the rounds.
+//! * `removed` and the tasks of [`crate::moves`] run in parallel with the rounds.
 //! * In a cluster that is only watched, `tracking` follows the topology, and `what_if` reports what Portolan would have
 //!   done.
 //! * `rehearsals` run on every voter, whether it leads or not. `last_member` unblocks replication, where that is
@@ -24,12 +24,9 @@ mod health;
 mod holds;
 mod last_member;
 mod marker;
-mod migrate;
 mod observe;
 mod pings;
-mod plans;
 mod readings;
-mod rebalance;
 mod rehearsals;
 mod removed;
 mod repairs;
@@ -55,12 +52,13 @@ pub(crate) use self::decide::{
 };
 pub use self::forecast::SiteLoss;
 pub(crate) use self::health::DataReading;
-use self::migrate::Migrator;
 pub(crate) use self::observe::COMPARE;
 pub(crate) use self::readings::{Readings, stored_readings, unchecked};
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;
+use crate::moves::Mover;
+use crate::moves::balancer::{results, schedule};
 use crate::names::ClusterRef;
 use crate::shards::Shards;
 use crate::store::ClusterStore;
@@ -187,14 +185,14 @@ impl Controller {
                 return;
             }
         }
-        let migrator = Migrator::new(store, nodes, cluster_ref);
-        let migrations = Box::pin(migrator.run(ended, worker.part("migrations")));
+        let mover = Mover::new(store, nodes, cluster_ref);
+        let migrations = Box::pin(mover.run(ended, worker.part("migrations")));
         let balance =
-            Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
+            Box::pin(schedule::run(&self.shards, cluster_ref, ended, worker.part("balance")));
         let tracking = tracking.unwrap_or_else(track);
-        let plans = Box::pin(plans::run(&self.shards, cluster_ref, ended, worker.part("plans")));
+        let plans = Box::pin(results::run(&self.shards, cluster_ref, ended, worker.part("plans")));
         let clients = Box::pin(nodes.free_forgotten_clients(cluster_ref));
-        let slots = Box::pin(migrator.free_new_masters());
+        let slots = Box::pin(mover.free_new_masters());
         let others = ended.run_until_cancelled(async { tokio::join!(tracking, clients, slots) });
         tokio::join!(migrations, balance, plans, others);
     }
@@ -202,7 +200,7 @@ impl Controller {
 
 /// Polls every `pause` until `has_work` is true for the cluster. The stored cluster is decoded only when its revision
 /// has changed.
-async fn until_needed(
+pub(crate) async fn until_needed(
     store: &ClusterStore,
     cluster_ref: &ClusterRef,
     pause: Duration,

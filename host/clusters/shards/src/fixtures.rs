@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::control::Readings;
 use crate::events::EventKind;
-use crate::migration::Migrations;
 use crate::model::Cluster;
-use crate::plans::{Plans, SavedSnapshot};
+use crate::moves::Migrations;
+use crate::moves::plans::{Plans, SavedSnapshot};
 
 const FIXTURE: &str = include_str!("../tests/level-2.json");
 
@@ -69,4 +69,11 @@ fn the_documents_of_level_5_are_read_whole() {
     is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
     is_read_whole_from::<Plans>(fixture, "plans/ns/c");
     is_read_whole_from::<SavedSnapshot>(fixture, "snapshot/ns/c/2");
+}
+
+#[test]
+fn the_documents_of_level_6_are_read_whole() {
+    let fixture = include_str!("../tests/level-6.json");
+    is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
+    is_read_whole_from::<Plans>(fixture, "plans/ns/c");
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, FuturesUnordered, StreamExt};
 use portolan_consensus::documents::{DocumentError, Documents};
 use portolan_consensus::{
-    ClusterKey, Consistency, Member, Record, Revision, Space, Txn, WatchError,
+    ClusterKey, Consistency, Feature, Member, Record, Revision, Space, Txn, WatchError,
 };
 use portolan_engine::NodeId;
 use portolan_types::{Message, now_ms};
@@ -61,6 +62,12 @@ pub trait Group: Send + Sync {
     /// Asks all other voters whether they reach a node that this member does not.
     async fn votes(&self, cluster_ref: &ClusterRef, node: &NodeId, patience: Duration)
     -> DownVotes;
+
+    /// Returns once a key may have changed after this call.
+    fn changed(&self, key: &str) -> BoxFuture<'static, ()>;
+
+    /// Why a member may still run the previous release, which cannot read the steps of this one. `None` if none does.
+    fn awaited_upgrade(&self) -> Option<Message>;
 
     /// The key that encrypts passwords. `None` before this member belongs to a group.
     fn key(&self) -> Option<ClusterKey>;
@@ -166,6 +173,15 @@ impl Group for Member {
         });
         let own = usize::from(voters.contains(&self.id()));
         count_votes(DownVotes { down: own, voters: voters.len() }, answers.collect()).await
+    }
+
+    fn changed(&self, key: &str) -> BoxFuture<'static, ()> {
+        let mut watch = self.watch(Space::Shards, key.to_owned(), Revision::LATEST);
+        Box::pin(async move { watch.changed().await })
+    }
+
+    fn awaited_upgrade(&self) -> Option<Message> {
+        self.why_without(Feature::UndoableSteps)
     }
 
     fn key(&self) -> Option<ClusterKey> {

@@ -5,7 +5,7 @@
 //! | `namespace/<namespace>` | [`Namespace`](crate::model::Namespace): the names of its clusters |
 //! | `cluster/<namespace>/<cluster>` | [`Cluster`](crate::model::Cluster): its desired topology |
 //! | `events/<namespace>/<cluster>` | [`Journal`](portolan_consensus::Journal): its events |
-//! | `migrations/<namespace>/<cluster>` | [`Migrations`](crate::migration::Migrations): its queue |
+//! | `migrations/<namespace>/<cluster>` | [`Migrations`](crate::moves::Migrations): its queue |
 //! | `reached/<namespace>/<cluster>` | the last known sequence numbers and processes of its masters |
 //! | `plans/<namespace>/<cluster>` | the proposals of policies |
 //! | `snapshot/<namespace>/<cluster>/<place>` | what a policy saw when it made one of the last plans |
@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use portolan_engine::{NodeAddr, NodeId};
 
 use crate::model::Cluster;
+use crate::moves::plans::KEPT_SNAPSHOTS;
 use crate::names::{ClusterRef, Name};
-use crate::plans::KEPT_SNAPSHOTS;
 
 /// The prefix of the keys of namespaces.
 pub(crate) const NAMESPACES: &str = "namespace/";

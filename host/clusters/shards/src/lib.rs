@@ -9,7 +9,7 @@
 //! [`Shards`] has the parts that answer requests. [`Controller`] is the background work of the leader: it probes
 //! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters. Both use
 //! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers. Every command that changes a
-//! server passes `nodes::door`.
+//! server passes `nodes::door`. Plans, migrations and their steps are in `moves`.
 //!
 //! The following modules are pure: they do no I/O.
 //!
@@ -18,7 +18,7 @@
 //! * `probed`: a shard together with the probes of its nodes.
 //! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is evacuated, and what its return
 //!   restores.
-//! * `migration`, `events`: the migration queue and the event journal of a cluster. `sightings`: which nodes are
+//! * `events`: the event journal of a cluster. `sightings`: which nodes are
 //!   failing, and since when.
 //! * `lags`: how far replicas were behind. `load`: what shards and slots hold and carry.
 //! * `options`, `automatic`: the operator's settings. `patience`: how long a master may stall.
@@ -43,15 +43,14 @@ mod keys;
 mod lags;
 mod load;
 mod metrics;
-mod migration;
 mod model;
+mod moves;
 mod names;
 mod nodes;
 mod options;
 mod outlook;
 mod patience;
 mod placement;
-mod plans;
 mod policy;
 mod probed;
 mod restored;
@@ -75,31 +74,33 @@ pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use lags::{LagHistory, LagSamples, Lags};
 pub use load::{Figure, KeyFigure, LoadView, Measurement, Metric, ShardUsage, SlotFigures, Source};
-pub use migration::{Amount, Job, JobAction, JobState, JobView, Risk, Terms};
 pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
+pub use moves::balancer::Balancer;
+pub use moves::plans::{
+    Effect, Explanation, NodeChange, Plan, PlanFigure, PlanRequest, PlanState, PlanView,
+    PlannedMove, RejectedMove,
+};
+pub use moves::{
+    Amount, Job, JobAction, JobState, JobView, MigrationRequest, Migrator, QueuedMigrations, Risk,
+    Terms,
+};
 pub use names::{ClusterRef, Name};
 pub use nodes::{Comparison, Link, PushReport, Rehearsal};
 pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
 pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 pub use patience::SiteHealth;
 pub use placement::Placement;
-pub use plans::{
-    Effect, Explanation, NodeChange, Plan, PlanFigure, PlanRequest, PlanState, PlanView,
-    PlannedMove, RejectedMove,
-};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
-pub use portolan_engine::{DiskRoom, Severity, TlsSettings};
+pub use portolan_engine::{DiskRoom, Method, Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Snapshot, Trigger};
 pub use restored::restore_clusters;
 pub use sealed::SEALED;
-pub use service::{
-    Balancer, Configurator, Failovers, Inventory, Migrator, Namespaces, Provisioner,
-};
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
-    ClusterStatus, FailoverRequest, ImportRequest, Measure, MigrationRequest, NewCluster, NewNodes,
-    QueuedMigrations, SentinelSource, TakeoverPreview,
+    ClusterStatus, FailoverRequest, ImportRequest, Measure, NewCluster, NewNodes, SentinelSource,
+    TakeoverPreview,
 };
+pub use service::{Configurator, Failovers, Inventory, Namespaces, Provisioner};
 pub use shards::Shards;
 pub use sightings::{ClusterSighting, NodeFailure, ShardSighting, Sightings};
 pub use views::{

@@ -4,7 +4,7 @@
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::events::EventKind;
-use crate::migration::{JobState, Migrations};
+use crate::moves::{JobState, Migrations};
 use crate::names::ClusterRef;
 
 /// The value of the metric label `state` for a migration that is waiting to start.
@@ -74,7 +74,7 @@ impl ClusterMetrics {
     pub(crate) fn queue(&self, ClusterRef { namespace, cluster }: &ClusterRef, queue: &Migrations) {
         let mut counts = [(QUEUED, 0), (UNDER_WAY, 0), (PARKED, 0)];
         for job in &queue.jobs {
-            let at = match job.state {
+            let at = match job.state() {
                 JobState::Done | JobState::Cancelled => continue,
                 JobState::Queued | JobState::Paused if !job.is_running() => 0,
                 JobState::Failed => 2,

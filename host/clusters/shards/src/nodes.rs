@@ -4,22 +4,18 @@
 //!   of one that may be.
 //! * `door` sends every command that changes a server. `push`, `leaving`, `originals` and `early_fences` go through it.
 //! * `sentinels` finds out whether Sentinels are in charge of a replica set's failovers.
-//! * `rehearsal` and `comparison` check beforehand that a failover would work, and `suitability` does so for a
-//!   migration. `measuring` finds out what a migration would carry, and `stranded` frees the clients that it leaves behind.
-//! * `half_moved` finds the slots whose keys are at two shards.
+//! * `rehearsal` and `comparison` check beforehand that a failover would work.
 
 mod comparison;
 mod desired;
 mod door;
 mod early_fences;
-mod half_moved;
 mod identity;
 mod known_processes;
 mod last_copy;
 mod leaving;
 mod letting_go;
 mod load;
-mod measuring;
 mod originals;
 mod provenance;
 mod push;
@@ -27,9 +23,6 @@ mod quarantine;
 mod rehearsal;
 mod reserved;
 mod sentinels;
-mod stranded;
-mod suitability;
-mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -37,22 +30,20 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, NoAnswer, NodeAccess,
-    NodeError, NodeId, Peer, SlotRange, SlotSet, Transfer,
+    ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, Method, NoAnswer,
+    NodeAccess, NodeError, NodeId, Peer, Report, SlotRange, SlotSet, Transfer,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::timeout;
 
 pub use self::comparison::{Comparison, Link};
-pub(crate) use self::desired::DesiredTopology;
+pub(crate) use self::desired::{DesiredTopology, migrated};
 pub(crate) use self::door::cannot_copy;
 use self::early_fences::EarlyFences;
 pub(crate) use self::early_fences::FenceOrder;
-pub(crate) use self::half_moved::HalfMoved;
 use self::known_processes::KnownProcesses;
 use self::load::LastLoads;
 pub(crate) use self::load::Purpose;
-pub(crate) use self::measuring::{Bookings, Measurement};
 pub(crate) use self::provenance::{Doubt, log_mark};
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
@@ -61,13 +52,12 @@ pub use self::rehearsal::Rehearsal;
 use self::rehearsal::{Blockers, Rehearsals};
 use self::reserved::ReservedNodes;
 pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
-use self::stranded::DueChecks;
-pub(crate) use self::transfers::UnsettledSlots;
 use crate::control::is_barred;
 use crate::error::ShardsError;
 use crate::files::LatestFiles;
 use crate::lags::Lags;
 use crate::model::{Cluster, Node};
+use crate::moves::DueChecks;
 use crate::options::ShardsOptions;
 use crate::patience::SiteHealth;
 use crate::placement;
@@ -104,7 +94,7 @@ pub(crate) struct Nodes {
     pub(crate) early_fences: EarlyFences,
     pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
     pub(crate) known_processes: KnownProcesses,
-    due_checks: DueChecks,
+    pub(crate) due_checks: DueChecks,
     /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
     /// conflict on the cluster's document.
     recording: Arc<tokio::sync::Mutex<()>>,
@@ -193,23 +183,27 @@ impl Nodes {
         })
     }
 
-    /// Describes the transfer of some slots between two masters, after this many failed attempts.
+    /// Describes the transfer of some slots between two masters.
     pub(crate) fn transfer(
         &self,
         cluster: &Cluster,
-        attempts: u32,
         slots: SlotRange,
         source: &Node,
         target: &Node,
     ) -> Result<Transfer, ShardsError> {
-        Ok(Transfer {
-            slots,
-            source: self.access(cluster, source)?,
-            source_id: source.id.clone(),
-            target: self.access(cluster, target)?,
-            target_id: target.id.clone(),
-            attempts,
-        })
+        let end =
+            |node: &Node| Ok::<_, ShardsError>((node.id.clone(), self.access(cluster, node)?));
+        Ok(Transfer::new(slots, end(source)?, end(target)?))
+    }
+
+    /// What the two ends say about a transfer.
+    pub(crate) async fn report(
+        &self,
+        cluster: &Cluster,
+        method: Method,
+        transfer: &Transfer,
+    ) -> Report {
+        self.engines.report(cluster.engine, method, transfer).await
     }
 
     pub(crate) fn probe_timeout(&self, cluster: &Cluster) -> Duration {

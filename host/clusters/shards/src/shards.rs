@@ -12,13 +12,13 @@ use crate::group::Group;
 use crate::lags::Lags;
 use crate::metrics::ClusterMetrics;
 use crate::model::Cluster;
+use crate::moves::Migrator;
+use crate::moves::balancer::Balancer;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
 use crate::patience::SiteHealth;
 use crate::policy::Policies;
-use crate::service::{
-    Balancer, Configurator, Failovers, Inspector, Inventory, Migrator, Namespaces, Provisioner,
-};
+use crate::service::{Configurator, Failovers, Inspector, Inventory, Namespaces, Provisioner};
 use crate::sightings::Sightings;
 use crate::store::ClusterStore;
 

@@ -14,8 +14,8 @@ use crate::events::NewEvent;
 use crate::group::Group;
 use crate::keys;
 use crate::metrics::ClusterMetrics;
-use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Namespace};
+use crate::moves::{Job, Migrations};
 use crate::names::{ClusterRef, Name};
 use crate::service::parse_cluster;
 

@@ -14,8 +14,8 @@ use zeroize::Zeroizing;
 
 pub use self::tls::{CertificateUsage, CertificateView, TlsView};
 use crate::error::ShardsError;
-use crate::migration::Job;
 use crate::model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
+use crate::moves::Job;
 use crate::nodes::{Doubt, cannot_copy};
 use crate::probed::ProbedShard;
 use crate::secrets::NodeSecrets;
@@ -265,12 +265,12 @@ impl NodeStatus {
 type Reveal<'a> = Option<&'a NodeSecrets>;
 
 impl ClusterView {
-    /// Builds the API representation of a cluster. `moving` is the running migration, and `reveals` includes the
+    /// Builds the API representation of a cluster. `moving` are the running migrations, and `reveals` includes the
     /// passwords.
-    pub(crate) fn of(
+    pub(crate) fn of<'a>(
         name: &str,
         cluster: &Cluster,
-        moving: Option<&Job>,
+        moving: impl IntoIterator<Item = &'a Job>,
         secrets: &NodeSecrets,
         reveals: bool,
     ) -> Result<Self, ShardsError> {
@@ -289,8 +289,11 @@ impl ClusterView {
             shards: shards.map(|shard| ShardView::of(shard, reveal)).collect::<Result<_, _>>()?,
             warnings: vec![],
         };
-        if let Some(job) = moving
-            && let Some((from, to)) = job.ends(cluster)
+        // A shard that takes part in several migrations names the lowest slots.
+        let mut moving = Vec::from_iter(moving);
+        moving.sort_by_key(|job| std::cmp::Reverse(job.slots));
+        for (job, (from, to)) in
+            moving.into_iter().filter_map(|job| Some((job, job.ends(cluster)?)))
         {
             let slots = MovingSlots(match cluster.uses_gossip() {
                 true => {

@@ -29,7 +29,11 @@ pub(crate) async fn migrate(
         target: body.target,
         slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
         force: body.force,
-        terms: Terms { accept: body.accept, max_bytes_per_s: body.max_bytes_per_s },
+        is_of_contract: body.accept.is_none(),
+        terms: Terms {
+            accept: body.accept.unwrap_or_default(),
+            max_bytes_per_s: body.max_bytes_per_s,
+        },
     };
     let queued =
         state.shards.migrator.migrate_slots(&namespace, &cluster, &ranges, request).await?;

@@ -255,9 +255,9 @@ pub struct MigrateBody {
     /// Migrates even if no replica of the target shard is replicating from its master.
     #[serde(default)]
     pub force: bool,
-    /// The risks that are accepted for these slots.
+    /// The risks that are accepted for these slots. Without this list, `single-copy` is only a warning.
     #[serde(default)]
-    pub accept: BTreeSet<Risk>,
+    pub accept: Option<BTreeSet<Risk>>,
     /// The average rate that pauses between the steps keep to, in bytes per second.
     #[serde(default)]
     pub max_bytes_per_s: Option<u64>,

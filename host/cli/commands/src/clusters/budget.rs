@@ -30,13 +30,13 @@ pub(super) struct Rate {
 /// The consent to harm that Portolan otherwise refuses.
 #[derive(Debug, Args)]
 pub(super) struct Consent {
-    /// Move slots even if a big key may outlast `cluster-node-timeout` (stall), or Kvrocks may empty a key whose TTL is
-    /// extended (emptied-keys)
+    /// Move slots even if a big key may outlast `cluster-node-timeout` (stall), Kvrocks may empty a key whose TTL is
+    /// extended (emptied-keys), or the keys lose their second copy (single-copy)
     #[arg(
         long,
-        value_name = "stall,emptied-keys",
+        value_name = "stall,emptied-keys,single-copy",
         value_delimiter = ',',
-        value_parser = one_of::<Risk>(&["stall", "emptied-keys"]),
+        value_parser = one_of::<Risk>(&["stall", "emptied-keys", "single-copy"]),
         hide_possible_values = true
     )]
     pub(super) accept: Vec<Risk>,

@@ -101,7 +101,7 @@ impl Run for Migrate {
             slot_only: BoolOrText::Bool(self.slot_only),
             slot_only_of_kvctl: BoolOrText::default(),
             force: self.force,
-            accept: self.consent.accept.into_iter().collect(),
+            accept: Some(self.consent.accept.into_iter().collect()),
             max_bytes_per_s: self.rate.max_bytes_per_s,
         };
         let reply = session.api.call(api::migrate(&self.cluster, &body)).await?;
@@ -120,7 +120,7 @@ impl MigrationRef {
     async fn change(&self, session: &Session, action: &str) -> Result<(), ClientError> {
         let Self { cluster, id } = self;
         show(session, api::change_migration(cluster, *id, action), |it| {
-            format!("migration {id} is {}", word(&it.migration.job.state))
+            format!("migration {id} is {}", word(&it.migration.state))
         })
         .await
     }
@@ -151,7 +151,7 @@ fn migrations_table(
             job.id.to_string(),
             job.slots.to_string(),
             target.map_or("gone".to_owned(), |(_, index, _)| index.to_string()),
-            word(&job.state),
+            word(&migration.state),
             format!("{}/{}", slots_done(migration), migration.slots_total),
             or_empty(job.keys_moved),
             or_empty(migration.rate_slots_per_s.map(decimal)),

@@ -1,5 +1,6 @@
 //! Formats rebalancing plans.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{HumanBytes, HumanDuration};
@@ -36,6 +37,9 @@ pub(super) fn plan_text(plan: &PlanView, width: Option<u16>) -> String {
     let mut parts = vec![heading(plan)];
     if !plan.moves.is_empty() {
         parts.push(moves_table(plan, width));
+        let reasons = plan.moves.iter().filter_map(|it| it.planned.method_reason.as_ref());
+        let lines = BTreeSet::from_iter(reasons.map(|it| format!("No quicker method: {it}")));
+        parts.extend((!lines.is_empty()).then(|| Vec::from_iter(lines).join("\n")));
     }
     if !plan.node_changes.is_empty() {
         parts.push(changes_table(plan, width));
@@ -149,13 +153,25 @@ fn moves_table(plan: &PlanView, width: Option<u16>) -> String {
             decimal(planned.expected_gain),
             or_empty(planned.keys),
             or_empty(planned.estimated_bytes.map(HumanBytes)),
+            or_empty(planned.method.as_ref().map(word)),
             or_empty(planned.migration),
             why(&planned.text, &planned.reason),
             or_empty(planned.refused.as_ref()),
         ]
     });
-    let header =
-        ["SLOTS", "FROM", "TO", "PRIORITY", "GAIN", "KEYS", "SIZE", "MIGRATION", "WHY", "REFUSED"];
+    let header = [
+        "SLOTS",
+        "FROM",
+        "TO",
+        "PRIORITY",
+        "GAIN",
+        "KEYS",
+        "SIZE",
+        "METHOD",
+        "MIGRATION",
+        "WHY",
+        "REFUSED",
+    ];
     table(header, rows, width)
 }
 

@@ -15,8 +15,8 @@ use crate::table::{count, decimal, word};
 use crate::terminal::one_line;
 use crate::{ClientError, Session};
 
-/// How often the progress is read: often enough for a person, without load on the server.
-const POLL: Duration = Duration::from_millis(500);
+/// The bounds of the pause between two readings of the progress. Within them, it is a twentieth of the wait so far.
+const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
 /// How long the server may be unreachable before the wait fails. Long enough for an election or a member's restart.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -32,7 +32,7 @@ pub(super) async fn wait(
     ids: &[u64],
 ) -> Result<(), ClientError> {
     let mut progress = Progress::new(session, ids);
-    let mut lost: Option<Instant> = None;
+    let (began, mut lost) = (Instant::now(), None);
     loop {
         match migrations(session, cluster).await {
             Ok(migrations) => {
@@ -49,7 +49,7 @@ pub(super) async fn wait(
             }
             Err(error) => return Err(error),
         }
-        sleep(POLL).await;
+        sleep((began.elapsed() / 20).clamp(POLL.0, POLL.1)).await;
     }
     progress.finish()
 }
@@ -125,7 +125,7 @@ impl<'a> Progress<'a> {
         let bad = shown
             .iter()
             .map(|(_, migration)| migration)
-            .filter(|migration| migration.job.state != JobState::Done);
+            .filter(|migration| migration.state != JobState::Done);
         let complaints: Vec<String> = bad.map(failure_text).collect();
         if self.session.json() {
             let values: Vec<&Value> = shown.iter().map(|(value, _)| value).collect();
@@ -146,7 +146,7 @@ impl MigrationProgress {
         let Job { id, slots, .. } = &migration.job;
         let before = self.shown.as_ref().map(|(_, before)| before);
         let news = before.is_none_or(|before| {
-            (&before.job.state, &before.job.reason) != (&migration.job.state, &migration.job.reason)
+            (&before.state, &before.job.reason) != (&migration.state, &migration.job.reason)
         });
         let message = describe(migration, now_ms());
         if hidden && news && !self.is_over() {
@@ -168,12 +168,12 @@ impl MigrationProgress {
 
 fn is_over(migration: &JobView) -> bool {
     use JobState::{Cancelled, Done, Failed};
-    matches!(migration.job.state, Done | Failed | Cancelled)
+    matches!(migration.state, Done | Failed | Cancelled)
 }
 
 /// How many slots the migration has moved to the target shard.
 pub(super) fn slots_done(migration: &JobView) -> u16 {
-    match migration.job.state {
+    match migration.state {
         JobState::Done => migration.slots_total,
         _ => migration.job.slots_done,
     }
@@ -181,7 +181,7 @@ pub(super) fn slots_done(migration: &JobView) -> u16 {
 
 /// Describes a migration's progress, such as `running, 120 slots/s, 4096 keys, 2.00 KiB to go, 34 seconds left`.
 fn describe(migration: &JobView, now_ms: u64) -> String {
-    let mut parts = vec![word(&migration.job.state)];
+    let mut parts = vec![word(&migration.state)];
     if !is_over(migration) {
         let rate = migration.rate_slots_per_s;
         parts.extend(rate.map(|rate| format!("{} slots/s", decimal(rate))));
@@ -194,7 +194,7 @@ fn describe(migration: &JobView, now_ms: u64) -> String {
             format!("{} left", HumanDuration(left))
         }));
     }
-    if migration.job.state != JobState::Done {
+    if migration.state != JobState::Done {
         parts.extend(migration.job.reason.as_ref().map(Message::to_string));
     }
     parts.join(", ")
@@ -202,7 +202,7 @@ fn describe(migration: &JobView, now_ms: u64) -> String {
 
 fn failure_text(migration: &JobView) -> String {
     let Job { id, slots, .. } = &migration.job;
-    let state = word(&migration.job.state);
+    let state = word(&migration.state);
     match &migration.job.reason {
         Some(reason) => format!("migration {id} ({slots}) {state}: {reason}"),
         None => format!("migration {id} ({slots}) {state}"),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redis::{Cmd, Pipeline, Value};
 
 use super::Kvrocks;
-use crate::contents::Ttl;
+use crate::contents::{Emptied, Ttl};
 use crate::node::{NodeAccess, NodeError};
 
 /// How many elements of a collection are counted. An emptied key has only those that were written during the move.
@@ -128,11 +128,12 @@ impl Kvrocks {
         &self,
         node: &NodeAccess,
         keys: &[Vec<u8>],
-    ) -> Result<u64, NodeError> {
-        let mut emptied = 0;
+    ) -> Result<Emptied, NodeError> {
+        let mut emptied = Emptied::default();
         for key in keys {
             let name: String = self.slow_links.ask(node, &keyed("TYPE", key)).await?;
             let Some(collection) = Collection::named(&name) else {
+                emptied.doubtful += u64::from(!is_one_entry(&name));
                 continue;
             };
             // A transaction holds up all other clients, so it only confirms what a plain pipeline has found.
@@ -148,7 +149,7 @@ impl Kvrocks {
                     self.slow_links.ask_all(node, &commands).await?;
                 Ok::<_, NodeError>(collection.elements(&first).0 < length.min(COUNTED))
             };
-            emptied += u64::from(lacks_elements(false).await? && lacks_elements(true).await?);
+            emptied.keys += u64::from(lacks_elements(false).await? && lacks_elements(true).await?);
         }
         Ok(emptied)
     }

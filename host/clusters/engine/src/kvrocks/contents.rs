@@ -15,6 +15,8 @@ use crate::slots::SlotRange;
 /// How many collections one request samples, and how many elements of each.
 const SAMPLED_AT_ONCE: usize = 64;
 const SAMPLES: u64 = 4;
+/// A collection that seems to have this many bytes is read again, up to the second number of elements or third of bytes.
+const CLOSER_LOOK: (u64, u64, u64) = (16 << 10, 10_000, 8 << 20);
 /// The bytes that Kvrocks stores with each key and each element, beside the key's name: about its namespace, slot,
 /// version and RocksDB's own sequence number.
 const ENTRY_BYTES: u64 = 32;
@@ -41,8 +43,7 @@ impl Kvrocks {
             }
             last_slot = page.last().map_or(last_slot, |key| slot_of(key));
             page.retain(|key| (slots.first()..=slots.last()).contains(&slot_of(key)));
-            for key in depth.paced(self.measure_keys(node, page, &mut contents.is_estimate)).await?
-            {
+            for key in depth.paced(self.measure_keys(node, page, &mut contents)).await? {
                 if depth.is_survey() {
                     contents.biggest.offer(&key.name, key.bytes);
                 }
@@ -83,7 +84,7 @@ impl Kvrocks {
         &self,
         node: &NodeAccess,
         names: Vec<Vec<u8>>,
-        is_estimate: &mut bool,
+        contents: &mut Contents,
     ) -> Result<Vec<Key>, NodeError> {
         let lengths =
             self.answers(node, names.iter().map(|name| keyed("STRLEN", name)).collect()).await?;
@@ -108,8 +109,23 @@ impl Kvrocks {
             }
             let answers = self.answers(node, commands).await?;
             for (key, answers) in chunk.iter_mut().zip(answers.as_chunks().0) {
-                let bytes = key.size_from(answers);
-                *is_estimate |= bytes.is_none() && key.type_name != "hyperloglog";
+                let mut bytes = key.size_from(answers);
+                if let Some(collection) = Collection::named(&key.type_name)
+                    && let Some((seeming, length)) = bytes.zip(number(&answers[0]))
+                    && length > SAMPLES
+                {
+                    let count = match seeming >= CLOSER_LOOK.0 {
+                        true => (CLOSER_LOOK.2 / (seeming / length)).clamp(SAMPLES, CLOSER_LOOK.1),
+                        false => SAMPLES,
+                    };
+                    if count > SAMPLES {
+                        let more =
+                            self.slow_links.ask(node, &collection.first(&key.name, count)).await?;
+                        bytes = key.size_from(&[answers[0].clone(), more]);
+                    }
+                    contents.is_sampled |= length > count;
+                }
+                contents.is_estimate |= bytes.is_none() && key.type_name != "hyperloglog";
                 key.bytes += bytes.unwrap_or(ASSUMED_BYTES);
             }
             let streams = Vec::from_iter(chunk.iter_mut().filter(|it| it.type_name == "stream"));
@@ -174,7 +190,7 @@ impl Key {
             return number(one).filter(|it| *it > 0).or(number(other).filter(|_| has_own));
         };
         let (sampled, bytes) = collection.elements(other);
-        let element = bytes / sampled.max(1) + self.name.len() as u64 + ENTRY_BYTES;
+        let element = bytes.div_ceil(sampled.max(1)) + self.name.len() as u64 + ENTRY_BYTES;
         // A sorted set stores each member twice, once by name and once by score.
         let copies = if collection == Collection::SortedSet { 2 } else { 1 };
         Some(number(one)?.saturating_mul(element * copies))
@@ -185,7 +201,7 @@ fn add(slot: &mut SlotContents, key: Key, depth: Depth) {
     (slot.keys, slot.bytes) = (slot.keys + 1, slot.bytes + key.bytes);
     slot.biggest_key_bytes = slot.biggest_key_bytes.max(key.bytes);
     slot.has_stream |= key.type_name == "stream";
-    if matches!(depth, Depth::Step { .. }) && !is_one_entry(&key.type_name) {
+    if depth.is_step() && !is_one_entry(&key.type_name) {
         slot.collections.push(key.name);
     }
     if key.has_groups || !has_commands(&key.type_name) {

@@ -1,15 +1,19 @@
 //! Slot migrations in Kvrocks, as their source and target nodes report them.
 
+use async_trait::async_trait;
+use portolan_types::message;
 use redis::{Pipeline, Value};
 
 use super::topology::set_nodes_by_force;
 use super::{Kvrocks, text};
 use crate::clients::disconnect;
-use crate::contents::Method;
+use crate::commands::EngineCommands as _;
 use crate::engine::Engine as _;
 use crate::keyslot::key_in;
 use crate::link::command;
-use crate::migration::{Arrival, Started, Transfer};
+use crate::migration::{
+    Arrival, Carried, Choice, Method, MigrationState, Mover, Report, Sent, Transfer,
+};
 use crate::node::{NodeAccess, NodeError};
 use crate::settings::{MIGRATE_TYPE, set};
 use crate::slots::{SlotRange, SlotSet};
@@ -26,27 +30,75 @@ const RAW: &str = "raw-key-value";
 /// The command by which a target receives such entries. Without it, the source silently falls back to commands.
 const RECEIVE_RAW: &str = "applybatch";
 
+#[async_trait]
+impl Mover for Kvrocks {
+    async fn report(&self, transfer: &Transfer) -> Report {
+        // The source is asked first, so that the target has the slots of a migration that has succeeded.
+        let export = self.cluster_info(&transfer.source).await.map(|it| text::parse_migration(&it));
+        let import = self.last_import(&transfer.target).await;
+        Report::of_kvrocks(export, import)
+    }
+
+    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+        if self.choose_method(transfer).await?.changes_setting {
+            self.links.run(&transfer.source, [set(MIGRATE_TYPE.0, RAW)]).await?;
+        }
+        let slots = transfer.slots.to_string();
+        let words = ["CLUSTERX", "MIGRATE", &slots, transfer.target_id.as_str(), "async"];
+        match self.text(&transfer.source, &words).await {
+            Ok(_) => Ok(Sent::Begun),
+            Err(NodeError::Refused(reason)) if reason.contains(BUSY) => Ok(Sent::Busy),
+            Err(NodeError::Refused(reason)) if reason.contains(MIGRATED) => Ok(Sent::Forbidden),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Kvrocks has no command for this, but both ends give a migration up when its connection closes.
+    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+        let is_sending =
+            |it: &Report| it.task.as_ref().is_some_and(|it| it.state == MigrationState::Running);
+        let report = self.report(transfer).await;
+        if is_sending(&report) {
+            // A migration by commands cannot be told from a client, so it runs to its end.
+            let target = &transfer.target;
+            disconnect(&self.links, target, |it| it.field("cmd").eq_ignore_ascii_case(RECEIVE_RAW))
+                .await?;
+        } else if report.arrival(transfer.slots) == Arrival::Open {
+            // A master that was replaced is still sending.
+            self.abort_import(transfer).await?;
+        }
+        Ok(Carried::default())
+    }
+}
+
 impl Kvrocks {
-    /// Implements [`Engine::method`](crate::Engine::method).
-    pub(super) async fn choose_method(&self, transfer: &Transfer) -> Result<Method, NodeError> {
+    /// Implements [`Engine::choose`](crate::Engine::choose).
+    pub(super) async fn choose_method(&self, transfer: &Transfer) -> Result<Choice, NodeError> {
         let known = command(&["COMMAND", "INFO", RECEIVE_RAW]);
         let (setting, known) = tokio::try_join!(
             self.links.setting(&transfer.source, MIGRATE_TYPE.0),
             self.links.ask::<Vec<Option<Value>>>(&transfer.target, &known),
         )?;
-        Ok(match setting.as_deref().filter(|_| known.iter().any(Option::is_some)) {
-            Some(RAW) => Method::Native,
-            Some(_) => Method::NativeOnceSet,
-            None => Method::Commands,
+        let setting = setting.filter(|_| known.iter().any(Option::is_some));
+        Ok(Choice {
+            reason: setting.is_none().then(|| {
+                message!(
+                    "node-kvrocks-sends-commands",
+                    "the keys are sent as commands, because one end lacks `migrate-type raw-key-value`"
+                )
+            }),
+            sends_commands: setting.is_none(),
+            changes_setting: setting.is_some_and(|it| it != RAW),
+            ..Choice::of(Method::Kvrocks)
         })
     }
 
-    /// Closes the connection on which the target receives the keys. Both ends then give the migration up.
-    pub(super) async fn cut_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        let cut = disconnect(&self.links, &transfer.target, |it| {
-            it.field("cmd").eq_ignore_ascii_case(RECEIVE_RAW)
-        });
-        cut.await.map(drop)
+    /// Empty for a node that has restarted without its topology, and so knows of no migration.
+    async fn cluster_info(&self, node: &NodeAccess) -> Result<String, NodeError> {
+        match self.text(node, &["CLUSTER", "INFO"]).await {
+            Err(NodeError::Refused(_)) => Ok(String::new()),
+            info => info,
+        }
     }
 
     /// Implements [`EngineCommands::keep_sent_keys`](crate::EngineCommands::keep_sent_keys). A source deletes the keys
@@ -71,42 +123,22 @@ impl Kvrocks {
         self.links.ask_all::<Value>(&transfer.source, &commands).await.map(drop)
     }
 
-    pub(super) async fn begin(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        if self.choose_method(transfer).await? == Method::NativeOnceSet {
-            self.links.run(&transfer.source, [set(MIGRATE_TYPE.0, RAW)]).await?;
-        }
-        let slots = transfer.slots.to_string();
-        let to = transfer.target_id.as_str();
-        let words = ["CLUSTERX", "MIGRATE", &slots, to, "async"];
-        match self.text(&transfer.source, &words).await {
-            Ok(_) => Ok(Started::Accepted),
-            Err(NodeError::Refused(reason)) if reason.contains(BUSY) => Ok(Started::Busy),
-            Err(NodeError::Refused(reason)) if reason.contains(MIGRATED) => {
-                Ok(Started::AlreadyMigrated)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Asks the migration's target node whether the slots have arrived. That node remembers its last import until it
-    /// restarts. It serves the imported slots until it gets a cluster topology that names their owner.
-    pub(super) async fn has_arrived(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        let info = match self.text(&transfer.target, &["CLUSTER", "INFO"]).await {
-            Err(NodeError::Refused(_)) => return Ok(Arrival::No),
-            info => info?,
+    /// A node remembers its last import until it restarts. It serves the imported slots until it gets a topology.
+    async fn last_import(
+        &self,
+        node: &NodeAccess,
+    ) -> Result<Option<(SlotRange, Arrival)>, NodeError> {
+        let info = self.cluster_info(node).await?;
+        let Some((slots, state)) = text::parse_import(&info) else { return Ok(None) };
+        let arrival = match state {
+            "start" => Arrival::Open,
+            "success" => match self.number(node, &["EXISTS", &key_in(slots.first())]).await {
+                Err(NodeError::Refused(_)) => Arrival::Remembered,
+                served => served.map(|_| Arrival::Served)?,
+            },
+            _ => Arrival::No,
         };
-        match text::parse_import(&info).filter(|(slots, _)| *slots == transfer.slots) {
-            Some((_, "success")) => {}
-            Some((_, "start")) => return Ok(Arrival::Open),
-            _ => return Ok(Arrival::No),
-        }
-        let key = key_in(transfer.slots.first());
-        let asked: Result<i64, NodeError> = self.number(&transfer.target, &["EXISTS", &key]).await;
-        match asked {
-            Ok(_) => Ok(Arrival::Served),
-            Err(NodeError::Refused(_)) => Ok(Arrival::Remembered),
-            Err(error) => Err(error),
-        }
+        Ok(Some((slots, arrival)))
     }
 
     /// Finds the slots to which a node refuses writes. Only the range that the node migrated away last can be affected.

@@ -3,22 +3,20 @@
 
 use std::collections::HashMap;
 
-use portolan_types::Message;
+use async_trait::async_trait;
+use portolan_types::{Message, message};
 use redis::Value;
 
 use super::Redis;
-use crate::info::field;
-use crate::migration::Transfer;
+use crate::migration::{Carried, Migration, MigrationState, Mover, Report, Sent, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::rehearsal::may_import;
-use crate::release::Release;
 use crate::slots::{SlotRange, SlotSet};
 
-/// How often the server's own atomic slot migration may fail. After that, Portolan moves the slots key by key.
-const OWN_ATTEMPTS: u32 = 3;
-/// Parts of the errors, in lower case, of a server that lacks a command or does not let Portolan's user run it.
-const UNAVAILABLE: [&str; 2] = ["unknown subcommand", "noperm"];
+/// Parts of the errors, in lower case, with which Redis puts an import off: a module or an earlier migration is still
+/// using the slots. Redis tries again by itself.
+const DELAYS: [&str; 3] = ["trim", "notready", "not ready"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Dialect {
@@ -26,28 +24,39 @@ enum Dialect {
     Redis,
 }
 
-/// The atomic migrations that the controlling end of a transfer lists, newest first.
-pub(super) struct AtomicMigrations {
-    dialect: Dialect,
-    all: Vec<AtomicMigration>,
-    /// Whether the target may drop keys, so that the migration which is running must be cancelled.
-    pub(super) is_unsafe: bool,
+impl Dialect {
+    fn list(self) -> &'static [&'static str] {
+        match self {
+            Self::Valkey => &["CLUSTER", "GETSLOTMIGRATIONS"],
+            Self::Redis => &["CLUSTER", "MIGRATION", "STATUS", "ALL"],
+        }
+    }
+}
+
+/// A server's answer to the request for its migrations.
+enum Listing {
+    /// The server lacks the command.
+    Unknown,
+    /// Portolan's user may not run the command.
+    Denied,
+    /// The migrations, newest first.
+    Tasks(Vec<Task>),
 }
 
 /// A row of `CLUSTER GETSLOTMIGRATIONS` or `CLUSTER MIGRATION STATUS`.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct AtomicMigration {
+struct Task {
+    dialect: Dialect,
     id: String,
-    is_export: bool,
     slots: SlotSet,
     target: Option<NodeId>,
-    pub(super) state: String,
-    pub(super) message: Message,
-    pub(super) bytes_left: Option<u64>,
+    state: MigrationState,
+    reason: Option<Message>,
+    bytes_left: Option<u64>,
 }
 
-impl AtomicMigration {
-    fn of(row: &HashMap<String, Value>) -> Self {
+impl Task {
+    /// `None` for an import of Valkey, which its source lists too.
+    fn of(dialect: Dialect, row: &HashMap<String, Value>) -> Option<Self> {
         // Each field has one name in Valkey and another in Redis.
         let text = |names: [&str; 2]| -> String {
             let value = names.iter().find_map(|name| row.get(*name));
@@ -55,167 +64,157 @@ impl AtomicMigration {
         };
         let ranges = text(["slot_ranges", "slots"]);
         let ranges = ranges.split(' ').filter_map(|range| range.parse().ok());
-        Self {
+        let (word, error) = (text(["state"; 2]), text(["message", "last_error"]));
+        let is_delayed = DELAYS.iter().any(|it| error.to_lowercase().contains(it));
+        let state = match (word.as_str(), dialect) {
+            ("success" | "completed", _) => MigrationState::Succeeded,
+            ("cancelled" | "canceled", _) | ("failed", Dialect::Valkey) => MigrationState::Failed,
+            ("failed", Dialect::Redis) if !is_delayed => MigrationState::Retrying,
+            _ => MigrationState::Running,
+        };
+        let has_reason = !error.is_empty() || state != MigrationState::Running;
+        let is_export = text(["operation"; 2]).eq_ignore_ascii_case("export");
+        (is_export || dialect == Dialect::Redis).then(|| Self {
+            dialect,
             id: text(["name", "id"]),
-            is_export: text(["operation"; 2]).eq_ignore_ascii_case("export"),
             slots: ranges.collect::<Vec<SlotRange>>().into(),
             target: text(["target_node", "dest"]).parse().ok(),
-            state: text(["state"; 2]),
-            message: Message::verbatim(text(["message", "last_error"])),
+            state,
+            reason: has_reason.then(|| {
+                message!("{state}: {message}", state = word, message = Message::verbatim(&error))
+            }),
             bytes_left: text(["remaining_repl_size"; 2]).parse().ok(),
-        }
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        matches!(self.state.as_str(), "failed" | "cancelled" | "canceled")
+        })
     }
 
     fn is_for(&self, transfer: &Transfer) -> bool {
         self.slots == SlotSet::from(transfer.slots)
             && self.target.as_ref() == Some(&transfer.target_id)
     }
+
+    fn is_active(&self) -> bool {
+        matches!(self.state, MigrationState::Running | MigrationState::Retrying)
+    }
 }
 
-impl AtomicMigrations {
-    /// Reads a list of lists of names and values. Entries in another format are left out.
-    fn of(dialect: Dialect, answer: &Value) -> Self {
-        let rows = redis::from_redis_value_ref::<Vec<HashMap<String, Value>>>(answer);
-        let all = rows.iter().flatten().map(AtomicMigration::of);
-        let all = all.filter(|it| it.is_export || dialect == Dialect::Redis).collect();
-        Self { dialect, all, is_unsafe: false }
+/// Moves slots atomically.
+pub(super) struct Atomic<'a>(pub(super) &'a Redis);
+
+impl Atomic<'_> {
+    /// The migrations that the controlling end of a transfer lists, newest first. `None` if it does not list any.
+    async fn tasks(&self, transfer: &Transfer) -> Result<Option<(Dialect, Vec<Task>)>, NodeError> {
+        let listings = tokio::join!(
+            self.0.listing(&transfer.source, Dialect::Valkey),
+            self.0.listing(&transfer.target, Dialect::Redis)
+        );
+        match listings {
+            (Ok(Listing::Tasks(tasks)), _) => Ok(Some((Dialect::Valkey, tasks))),
+            (_, Ok(Listing::Tasks(tasks))) => Ok(Some((Dialect::Redis, tasks))),
+            (source, target) => source.and(target).map(|_| None),
+        }
+    }
+}
+
+#[async_trait]
+impl Mover for Atomic<'_> {
+    async fn report(&self, transfer: &Transfer) -> Report {
+        // The tasks are read first, so that the slots of one that has succeeded show at their new owner.
+        let tasks = self.tasks(transfer).await;
+        let report = self.0.claims(transfer).await;
+        let tasks = match tasks {
+            Ok(tasks) => tasks.into_iter().flat_map(|(_, tasks)| tasks),
+            Err(error) if report.source.is_ok() => return Report { target: Err(error), ..report },
+            Err(_) => return report,
+        };
+        let task = tasks.into_iter().find(|it| it.is_for(transfer)).map(|it| Migration {
+            bytes_left: it.bytes_left,
+            reason: it.reason,
+            ..Migration::new(transfer.slots, transfer.target_id.clone(), it.state)
+        });
+        Report { task, ..report }
     }
 
-    /// The migrations that the server is working on. Redis tries a failed import again by itself, until it is
-    /// cancelled.
-    fn active(&self) -> impl Iterator<Item = &AtomicMigration> {
-        self.all.iter().filter(|it| match it.state.as_str() {
-            "success" | "completed" | "cancelled" | "canceled" => false,
-            "failed" => self.dialect == Dialect::Redis,
-            _ => true,
-        })
+    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+        let (tasks, ()) = tokio::try_join!(self.tasks(transfer), self.0.check_databases(transfer))?;
+        let (dialect, tasks) = tasks.ok_or_else(NodeError::no_migrations)?;
+        let running = Vec::from_iter(tasks.iter().filter(|it| it.state == MigrationState::Running));
+        if !running.is_empty() {
+            let is_ours = running.iter().any(|it| it.is_for(transfer));
+            return Ok(if is_ours { Sent::Begun } else { Sent::Busy });
+        }
+        let (first, last) = (transfer.slots.first().to_string(), transfer.slots.last().to_string());
+        match dialect {
+            Dialect::Redis => {
+                let words = ["CLUSTER", "MIGRATION", "IMPORT", &first, &last];
+                self.0.execute(&transfer.target, &words).await?;
+            }
+            Dialect::Valkey => {
+                // The source logs in to the target with its `masterauth`. While the source was a replica, Portolan may
+                // have made that password invalid on purpose, to stop it from replicating.
+                self.0.restore_password(&transfer.source).await?;
+                let to = transfer.target_id.as_str();
+                let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &first, &last, "NODE", to];
+                self.0.execute(&transfer.source, &words).await?;
+            }
+        }
+        Ok(Sent::Begun)
     }
 
-    pub(super) fn is_running(&self, transfer: &Transfer) -> bool {
-        self.active().any(|it| it.is_for(transfer))
-    }
-
-    pub(super) fn is_busy(&self) -> bool {
-        self.active().any(|it| !it.has_failed())
-    }
-
-    pub(super) fn newest(&self, transfer: &Transfer) -> Option<&AtomicMigration> {
-        self.all.iter().find(|it| it.is_for(transfer))
+    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+        let mut tasks = self.tasks(transfer).await?.into_iter().flat_map(|(_, tasks)| tasks);
+        match tasks.find(|it| it.is_for(transfer) && it.is_active()) {
+            None => {}
+            Some(Task { dialect: Dialect::Valkey, .. }) => {
+                self.0.execute(&transfer.source, &["CLUSTER", "CANCELSLOTMIGRATIONS"]).await?;
+            }
+            Some(Task { id, .. }) => {
+                // Redis is told at the target, which would otherwise begin again.
+                let cancel = ["CLUSTER", "MIGRATION", "CANCEL", "ID", &id];
+                if self.0.ask::<u64>(&transfer.target, &cancel).await? > 0 {
+                    // The source keeps its failed half of the task, and refuses to move those slots key by key. A source
+                    // that does not answer is no reason to fail the cancel.
+                    let _ = self.0.execute(&transfer.source, &cancel).await;
+                }
+            }
+        }
+        Ok(Carried::default())
     }
 }
 
 impl Redis {
-    /// The atomic migrations that the servers list. `None` if atomic migration is not possible or not safe between
-    /// the two masters, or has failed too often.
-    pub(super) async fn atomic_migrations(
+    /// Whether the users have the rights for an atomic migration between two masters. `None` if the servers do not have
+    /// the same commands for it.
+    pub(super) async fn atomic_ability(
         &self,
         transfer: &Transfer,
-    ) -> Result<Option<AtomicMigrations>, NodeError> {
-        let Transfer { source, target, attempts, .. } = transfer;
-        if *attempts >= OWN_ATTEMPTS {
-            return Ok(None);
-        }
-        let status = ["CLUSTER", "MIGRATION", "STATUS", "ALL"];
-        let (of_valkey, of_redis) = tokio::join!(
-            self.if_available(source, &["CLUSTER", "GETSLOTMIGRATIONS"]),
-            self.if_available(source, &status)
-        );
-        if let Some(answer) = of_valkey? {
-            let own = AtomicMigrations::of(Dialect::Valkey, &answer);
-            let is_usable = own.is_running(transfer) || may_import(&self.links, transfer).await?;
-            return Ok(is_usable.then_some(own));
-        }
-        if of_redis?.is_none() {
-            return Ok(None);
-        }
-        let (answer, info) = tokio::try_join!(
-            self.if_available(target, &status),
-            self.ask::<String>(target, &["INFO"])
-        )?;
-        let own = answer.map(|it| AtomicMigrations {
-            is_unsafe: may_drop_imports(&info),
-            ..AtomicMigrations::of(Dialect::Redis, &it)
-        });
-        Ok(own.filter(|it| !it.is_unsafe || it.is_running(transfer)))
-    }
-
-    async fn if_available(
-        &self,
-        node: &NodeAccess,
-        words: &[&str],
-    ) -> Result<Option<Value>, NodeError> {
-        match self.ask(node, words).await {
-            Err(NodeError::Refused(reason))
-                if UNAVAILABLE.iter().any(|it| reason.to_lowercase().contains(it)) =>
-            {
-                Ok(None)
-            }
-            answer => answer.map(Some),
-        }
-    }
-
-    pub(super) async fn start_atomic(
-        &self,
-        transfer: &Transfer,
-        own: &AtomicMigrations,
-    ) -> Result<(), NodeError> {
-        let (first, last) = (transfer.slots.first().to_string(), transfer.slots.last().to_string());
-        if own.dialect == Dialect::Redis {
-            return self
-                .execute(&transfer.target, &["CLUSTER", "MIGRATION", "IMPORT", &first, &last])
-                .await;
-        }
-        // Restore the source's `masterauth`, with which it logs in to the target. While the source was a replica,
-        // Portolan may have made that password invalid on purpose, to stop it from replicating.
-        self.restore_password(&transfer.source).await?;
-        let words = [
-            "CLUSTER",
-            "MIGRATESLOTS",
-            "SLOTSRANGE",
-            &first,
-            &last,
-            "NODE",
-            transfer.target_id.as_str(),
-        ];
-        self.execute(&transfer.source, &words).await
-    }
-
-    /// Cancels the transfer's atomic migration, and returns whether there was one.
-    pub(super) async fn cancel_atomic(
-        &self,
-        transfer: &Transfer,
-        own: &AtomicMigrations,
-    ) -> Result<bool, NodeError> {
-        let Some(running) = own.active().find(|it| it.is_for(transfer)) else {
-            return Ok(false);
+    ) -> Result<Option<bool>, NodeError> {
+        let both = async |dialect| {
+            let ends = [&transfer.source, &transfer.target].map(|end| self.listing(end, dialect));
+            Ok::<_, NodeError>(match futures_util::future::try_join_all(ends).await?[..] {
+                [Listing::Tasks(_), Listing::Tasks(_)] => Some(true),
+                [Listing::Unknown, _] | [_, Listing::Unknown] => None,
+                _ => Some(false),
+            })
         };
-        if own.dialect == Dialect::Valkey {
-            return self
-                .execute(&transfer.source, &["CLUSTER", "CANCELSLOTMIGRATIONS"])
-                .await
-                .map(|()| true);
-        }
-        // Redis is told at the target, which would otherwise begin again.
-        let cancel = ["CLUSTER", "MIGRATION", "CANCEL", "ID", &running.id];
-        let is_cancelled = self.ask::<u64>(&transfer.target, &cancel).await? > 0;
-        if is_cancelled {
-            // The source keeps its failed half of the task, and refuses to move those slots key by key. A source that
-            // does not answer is no reason to fail the cancel.
-            let _ = self.execute(&transfer.source, &cancel).await;
-        }
-        Ok(is_cancelled)
+        Ok(match tokio::try_join!(both(Dialect::Valkey), both(Dialect::Redis))? {
+            (Some(true), _) => Some(may_import(&self.links, transfer).await?),
+            (valkey, redis) => redis.or(valkey),
+        })
     }
-}
 
-/// Whether the master with this `INFO` would drop the keys of an atomic migration while it lacks replicas. `INFO` counts
-/// the good replicas exactly if `min-replicas-to-write` is in force, and shows that even where `CONFIG` is forbidden.
-fn may_drop_imports(info: &str) -> bool {
-    field(info, "min_slaves_good_slaves").is_some()
-        && Release::of(info).is_none_or(Release::drops_refused_imports)
+    async fn listing(&self, node: &NodeAccess, dialect: Dialect) -> Result<Listing, NodeError> {
+        let says = |reason: &Message, part| reason.to_lowercase().contains(part);
+        match self.ask::<Value>(node, dialect.list()).await {
+            Err(NodeError::Refused(it)) if says(&it, "unknown subcommand") => Ok(Listing::Unknown),
+            Err(NodeError::Refused(it)) if says(&it, "noperm") => Ok(Listing::Denied),
+            answer => {
+                // Entries in another format are left out.
+                let rows = redis::from_redis_value::<Vec<HashMap<String, Value>>>(answer?);
+                let tasks = rows.iter().flatten().filter_map(|row| Task::of(dialect, row));
+                Ok(Listing::Tasks(tasks.collect()))
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -223,15 +222,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redis_before_8_12_may_drop_imports_whenever_it_needs_replicas() {
-        for (info, may_drop) in [
-            ("redis_version:8.8.0", false),
-            ("redis_version:8.8.0\r\nmin_slaves_good_slaves:0", true),
-            ("redis_version:8.10.3\r\nmin_slaves_good_slaves:2", true),
-            ("redis_version:8.12.0\r\nmin_slaves_good_slaves:0", false),
-            ("redis_version:9.0.0\r\nmin_slaves_good_slaves:0", false),
-        ] {
-            assert_eq!(may_drop_imports(info), may_drop, "{info}");
-        }
+    fn an_import_that_redis_puts_off_has_not_failed() {
+        let state = |dialect, state: &str, error: &str| {
+            let row = [("operation", "export"), ("state", state), ("last_error", error)];
+            let row = row.map(|(name, it)| (name.to_owned(), Value::BulkString(it.into())));
+            Task::of(dialect, &row.into()).unwrap().state
+        };
+        let delay = "Main channel - Error reply: -ERR Trim is disabled by module";
+        assert_eq!(state(Dialect::Redis, "failed", delay), MigrationState::Running);
+        assert_eq!(state(Dialect::Redis, "failed", "Connection closed"), MigrationState::Retrying);
+        assert_eq!(state(Dialect::Redis, "canceled", delay), MigrationState::Failed);
+        assert_eq!(state(Dialect::Valkey, "failed", ""), MigrationState::Failed);
     }
 }

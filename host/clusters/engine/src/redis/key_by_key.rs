@@ -16,6 +16,7 @@ mod stages;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use portolan_types::{Message, message};
 use redis::Cmd;
 use tokio::time::Instant;
@@ -24,30 +25,65 @@ use self::group::{Slot, take_group, width_for};
 use self::stages::Stages;
 use super::topology::resolve;
 use super::{Redis, databases};
-use crate::migration::{Migration, MigrationState, Transfer};
+use crate::migration::{Carried, Mover, Report, Sent, Transfer};
 use crate::node::{NodeAccess, NodeError};
-use crate::slots::{SlotRange, SlotSet};
+use crate::slots::SlotSet;
 
 /// A slot migration moves its keys in time slices of this length. After each slice, control returns to the caller.
-const SLICE: Duration = Duration::from_millis(300);
+pub(super) const SLICE: Duration = Duration::from_millis(300);
 /// The most slots of one time slice.
 const SLOTS_IN_A_SLICE: usize = 1_024;
+/// The most slots that are open at once: one group that is opened, one that is emptied, and one that is handed over.
+pub(super) const MOST_OPEN: usize = 3 * group::SLOTS_AT_ONCE;
+
+/// Moves slots key by key.
+pub(super) struct KeyByKey<'a>(pub(super) &'a Redis);
+
+#[async_trait]
+impl Mover for KeyByKey<'_> {
+    async fn report(&self, transfer: &Transfer) -> Report {
+        self.0.claims(transfer).await
+    }
+
+    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+        let (conflicts, ()) =
+            tokio::try_join!(self.0.reopen_slots(transfer), self.0.check_databases(transfer))?;
+        // Conflicts are returned at once, so that a later failure cannot hide them.
+        let keys = match conflicts {
+            0 => self.0.key_by_key(transfer, &transfer.slots.into()).await?,
+            _ => 0,
+        };
+        Ok(Sent::Carried(Carried { keys, conflicts }))
+    }
+
+    /// Closes the open slots of which no key has moved, and goes on with the others.
+    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+        let conflicts = self.0.reopen_slots(transfer).await?;
+        if conflicts > 0 {
+            return Ok(Carried { keys: 0, conflicts });
+        }
+        let rest = self.0.close_untouched(transfer).await?;
+        Ok(Carried { keys: self.0.key_by_key(transfer, &rest).await?, conflicts })
+    }
+}
 
 impl Redis {
-    /// Moves keys of `slots` (all or some of a migration's slots) with `MIGRATE`, until a short time limit is reached.
-    /// Only a big slot can stay open until the next call.
+    /// Moves keys of `slots` with `MIGRATE` for one time slice, and returns their number. Only a big slot can stay open
+    /// until the next call.
     pub(super) async fn key_by_key(
         &self,
         transfer: &Transfer,
         slots: &SlotSet,
-    ) -> Result<Migration, NodeError> {
+    ) -> Result<u64, NodeError> {
+        if slots.is_empty() {
+            return Ok(0);
+        }
         let mut counted = self.counted(transfer, slots).await?;
         let host = resolve(&transfer.target.addr).await?;
         let stages = Stages { redis: self, transfer, host, deadline: Instant::now() + SLICE };
         let (mut measured, mut open, mut emptied) =
             (VecDeque::new(), Vec::<Slot>::new(), Vec::new());
-        let (mut moved, mut keys, mut width, mut has_begun) =
-            (SlotSet::default(), 0, width_for(SLICE), false);
+        let (mut keys, mut width, mut has_begun) = (0, width_for(SLICE), false);
         loop {
             // A big slot goes alone: its keys take long, and the source answers nothing else meanwhile.
             let goes_on = (!has_begun || Instant::now() < stages.deadline)
@@ -68,13 +104,7 @@ impl Redis {
                 stages.open(&next),
                 stages.measure(upcoming)
             );
-            let (sent, is_handed_over, (), upcoming) = (sent?, closed?, opened?, upcoming?);
-            if is_handed_over {
-                emptied
-                    .iter()
-                    .filter_map(|it| SlotRange::single(it.number))
-                    .for_each(|it| moved.insert(it));
-            }
+            let (sent, (), (), upcoming) = (sent?, closed?, opened?, upcoming?);
             keys += sent.keys;
             if !sent.is_empty {
                 break;
@@ -83,16 +113,7 @@ impl Redis {
             measured.extend(upcoming);
             emptied = std::mem::replace(&mut open, next);
         }
-        // If the transfer has further slots than `slots`, the server's atomic slot migration moves those later.
-        let state = match moved == transfer.slots.into() {
-            true => MigrationState::Succeeded,
-            false => MigrationState::Running,
-        };
-        Ok(Migration {
-            moved,
-            keys: Some(keys),
-            ..Migration::new(transfer.slots, transfer.target_id.clone(), state)
-        })
+        Ok(keys)
     }
 
     /// The first of `slots`, up to one that belongs to neither end. Fails if that is the first.

@@ -11,15 +11,16 @@ use futures_util::future::join_all;
 use redis::{Cmd, Pipeline, Value};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::Redis;
+use super::key_by_key::MOST_OPEN;
 use super::promote::PING;
 use super::view::GossipView;
+use super::{Redis, databases};
 use crate::keyslot::tag_of;
 use crate::link::command;
 use crate::migration::{CONFLICT_PREFIX, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
-use crate::slots::SlotRange;
+use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How many keys one request asks about.
@@ -165,19 +166,28 @@ impl Redis {
     }
 
     /// Restores the state of a half-moved slot after a failover of either end of its migration. The slot is marked as
-    /// migrating at the source, and as importing at the target. Implements
-    /// [`EngineCommands::reopen`](crate::EngineCommands::reopen).
+    /// migrating at the source, and as importing at the target. Returns how many keys clients have written at the source
+    /// after those had moved.
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
-        let (source, target) = self.both_views(transfer).await?;
+        let (source, mut target) = self.both_views(transfer).await?;
+        if transfer.has_lost_marks {
+            // Redis 8 hides the keys of a slot that it neither owns nor imports, so each slot that may be open gets a mark.
+            let rest = source.me().slots.common(&transfer.slots.into()).without(&target.me().slots);
+            let mark = |slot| set_slot(slot, "IMPORTING", &transfer.source_id);
+            for slot in rest.iter().take(MOST_OPEN) {
+                self.slot_links.run(&transfer.target, [mark(slot)]).await?;
+            }
+            target = self.view(&transfer.target).await?;
+        }
         // A promoted target has lost its mark. Without that, Redis 8 counts no keys in the slot, and an atomic migration
         // would delete them.
         let leaving =
             source.me().migrating.common(&source.me().slots).common(&transfer.slots.into());
         for slot in leaving.without(&target.me().importing).without(&target.me().slots).iter() {
-            self.links
+            self.slot_links
                 .run(&transfer.target, [set_slot(slot, "IMPORTING", &transfer.source_id)])
                 .await?;
-            self.links
+            self.slot_links
                 .run(&transfer.source, [set_slot(slot, "MIGRATING", &transfer.target_id)])
                 .await?;
         }
@@ -187,9 +197,7 @@ impl Redis {
         }
         let mut conflicts = 0;
         for slot in open.without(&source.me().migrating).iter() {
-            let mut list = command(&["CLUSTER", "GETKEYSINSLOT"]);
-            let moved: Vec<Vec<u8>> =
-                self.slow_links.ask(&transfer.target, list.arg(slot).arg(i32::MAX)).await?;
+            let moved = self.keys_of(&transfer.target, slot).await?;
             if moved.is_empty() {
                 continue;
             }
@@ -226,37 +234,102 @@ impl Redis {
     ) -> Result<u64, NodeError> {
         let prefix = format!("{{{}}}{CONFLICT_PREFIX}", tag_of(slot..=slot));
         let mut conflicts = 0;
-        for keys in moved.chunks(KEYS_AT_ONCE) {
+        for key in &self.still_at_source(transfer, moved).await? {
+            let mut read = Pipeline::new();
+            read.cmd("DUMP").arg(key).cmd("PTTL").arg(key);
+            let (theirs, ttl_ms): (Vec<u8>, i64) =
+                self.slow_links.ask_all(&transfer.source, &read).await?;
+            let mut read = Pipeline::new();
+            read.cmd("ASKING").ignore().cmd("DUMP").arg(key);
+            let (original,): (Option<Vec<u8>>,) =
+                self.slow_links.ask_all(&transfer.target, &read).await?;
+            if original.is_none_or(|it| it == theirs) {
+                continue;
+            }
+            let mut keep = Pipeline::new();
+            keep.cmd("ASKING").cmd("RESTORE").arg([prefix.as_bytes(), key].concat());
+            keep.arg(ttl_ms.max(0)).arg(theirs).arg("REPLACE");
+            self.slow_links.ask_all::<Value>(&transfer.target, &keep).await?;
+            self.links.ask::<Value>(&transfer.source, command(&["DEL"]).arg(key)).await?;
+            conflicts += 1;
+        }
+        Ok(conflicts)
+    }
+
+    /// All keys that a node has in a slot of its first database.
+    pub(super) async fn keys_of(
+        &self,
+        node: &NodeAccess,
+        slot: u16,
+    ) -> Result<Vec<Vec<u8>>, NodeError> {
+        let mut list = command(&["CLUSTER", "GETKEYSINSLOT"]);
+        self.slow_links.ask(node, list.arg(slot).arg(i32::MAX)).await
+    }
+
+    /// Those of `keys` that the source of an open slot has.
+    pub(super) async fn still_at_source(
+        &self,
+        transfer: &Transfer,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Vec<u8>>, NodeError> {
+        let mut found = vec![];
+        for keys in keys.chunks(KEYS_AT_ONCE) {
             let mut exist = Pipeline::new();
             for key in keys {
                 exist.cmd("EXISTS").arg(key);
             }
-            // The migration's source node answers `EXISTS` with a redirection error for a key that it does not have, so
-            // ignore errors.
+            // The source answers with a redirection for a key that it does not have.
             let answers: Vec<Value> =
                 self.links.ask_all(&transfer.source, exist.ignore_errors()).await?;
-            for (key, _) in keys.iter().zip(answers).filter(|(_, answer)| *answer == Value::Int(1))
-            {
-                let mut read = Pipeline::new();
-                read.cmd("DUMP").arg(key).cmd("PTTL").arg(key);
-                let (theirs, ttl_ms): (Vec<u8>, i64) =
-                    self.slow_links.ask_all(&transfer.source, &read).await?;
-                let mut read = Pipeline::new();
-                read.cmd("ASKING").ignore().cmd("DUMP").arg(key);
-                let (original,): (Option<Vec<u8>>,) =
-                    self.slow_links.ask_all(&transfer.target, &read).await?;
-                if original.is_none_or(|it| it == theirs) {
-                    continue;
-                }
-                let mut keep = Pipeline::new();
-                keep.cmd("ASKING").cmd("RESTORE").arg([prefix.as_bytes(), key].concat());
-                keep.arg(ttl_ms.max(0)).arg(theirs).arg("REPLACE");
-                self.slow_links.ask_all::<Value>(&transfer.target, &keep).await?;
-                self.links.ask::<Value>(&transfer.source, command(&["DEL"]).arg(key)).await?;
-                conflicts += 1;
+            let present = keys.iter().zip(answers).filter(|(_, answer)| *answer == Value::Int(1));
+            found.extend(present.map(|(key, _)| key.clone()));
+        }
+        Ok(found)
+    }
+
+    /// Clears the marks of the open slots that have no key at the target. Returns the slots that have to be finished.
+    pub(super) async fn close_untouched(&self, transfer: &Transfer) -> Result<SlotSet, NodeError> {
+        let (source, target) = self.both_views(transfer).await?;
+        let (kept, taken) = (&source.me().slots, &target.me().slots);
+        let given = source.get(&transfer.target_id).map(|it| it.slots.clone()).unwrap_or_default();
+        let disputed = taken.union(&given).without(&taken.common(&given));
+        let mut rest =
+            source.open().union(&target.open()).union(&disputed).common(&transfer.slots.into());
+        for slot in rest.common(kept).without(taken).iter().filter_map(SlotRange::single) {
+            if self.has_keys_in(&transfer.target, slot).await? {
+                continue;
+            }
+            // The target's mark goes first, with another count: until then, clients can create keys there. Redis 8 counts
+            // them only while it has the mark.
+            let number = slot.to_string();
+            let stable = command(&["CLUSTER", "SETSLOT", &number, "STABLE"]);
+            let commands = [command(&["CLUSTER", "COUNTKEYSINSLOT", &number]), stable.clone()];
+            let (keys, _): (u64, Value) =
+                self.slot_links.within(&transfer.target, 0, commands).await?;
+            if keys > 0 || self.has_keys_in(&transfer.target, slot).await? {
+                let mark = set_slot(slot.first(), "IMPORTING", &transfer.source_id);
+                self.slot_links.run(&transfer.target, [mark]).await?;
+            } else {
+                self.slot_links.run(&transfer.source, [stable]).await?;
+                rest.remove(slot);
             }
         }
-        Ok(conflicts)
+        Ok(rest)
+    }
+
+    /// Whether a node has keys of a slot, in any database.
+    pub(super) async fn has_keys_in(
+        &self,
+        node: &NodeAccess,
+        slot: SlotRange,
+    ) -> Result<bool, NodeError> {
+        let info: String = self.ask(node, &["INFO", "keyspace"]).await?;
+        for database in databases(&info) {
+            if self.keys_in(node, database, &slot.into()).await? > 0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

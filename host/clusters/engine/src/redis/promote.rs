@@ -18,12 +18,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::topology::GOSSIP;
 use super::turns::Turn;
 use super::view::GossipView;
-use super::{LOOK_AGAIN, REPLICATES_OPEN_SLOTS, Redis, stranger};
+use super::{LOOK_AGAIN, Redis, stranger};
 use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
+use crate::release::Release;
 use crate::slots::SlotRange;
 use crate::topology::{Pushed, Role, Topology};
 
@@ -335,7 +336,7 @@ impl Redis {
             }
         }
         let masters = view.entries.iter().filter(|it| !it.slots.is_empty());
-        let forgets_open_slots = valkey < Some(REPLICATES_OPEN_SLOTS);
+        let forgets_open_slots = valkey < Some(Release::REPLICATES_OPEN_SLOTS.into());
         Ok(Successor {
             tries_election: topology.is_some() && valkey >= Some(9) && masters.count() > 1,
             imports: topology

@@ -11,7 +11,8 @@ use super::resp::{Answer, Command, OK, Reply};
 use super::server::Server;
 use super::state::{ReceivedChange, ServerId, State};
 
-const WRITES: [&str; 6] = ["set", "del", "flushdb", "restore", "restore-asking", "migrate"];
+const WRITES: [&str; 7] =
+    ["set", "del", "unlink", "flushdb", "restore", "restore-asking", "migrate"];
 /// The commands, other than writes to keys, that change a server or its clients. Each lists its subcommands that do so;
 /// an empty list means all.
 const CHANGES: [(&str, &[&str]); 9] = [

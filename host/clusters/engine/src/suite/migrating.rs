@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::rig::{PATIENCE, Rig};
 use super::{ScenarioResult, Stage, ensure, failure};
 use crate::keyslot::hash_slot;
-use crate::migration::{MigrationState, Started, Stopped, Transfer};
+use crate::migration::{Arrival, Method, MigrationState, Mover, Report, Sent, StepTerms, Transfer};
 use crate::slots::{SlotRange, SlotSet};
 
 const SOURCE: usize = 0;
@@ -24,10 +24,11 @@ pub async fn a_migration_carries_slots_and_keys(stage: &dyn Stage) -> ScenarioRe
     let others = rig.fill(STEP, SOURCE, &staying, 50).await?;
 
     let transfer = transfer(&rig, moving);
-    start(&rig, &transfer).await?;
-    let again = stage.engine().migrate(&transfer).await;
-    ensure(STEP, again.is_ok(), || format!("asked once more, the source says {again:?}"))?;
-    carry_through(&mut rig, moving).await?;
+    let mover = start(&rig, &transfer).await?;
+    let again = mover.send(&transfer).await;
+    let has_arrived = arrived(&mover.report(&transfer).await, moving) == moving.into();
+    ensure(STEP, again.is_ok() || has_arrived, || format!("asked once more, it says {again:?}"))?;
+    carry_through(&mut rig, &*mover, moving).await?;
 
     rig.settle("the topology after a migration").await?;
     rig.has(STEP, TARGET, &pairs).await?;
@@ -41,45 +42,31 @@ pub async fn a_migration_carries_slots_and_keys(stage: &dyn Stage) -> ScenarioRe
     Ok(())
 }
 
-/// After a migration is stopped, every slot has one owner, which has its keys. An engine that cannot stop a
-/// migration lets it continue and says so.
+/// After a migration is called off, every slot has one owner, which has its keys.
 pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> ScenarioResult {
     const STEP: &str = "stopping a migration";
     let mut rig = Rig::new(stage, 2, 1).await?;
     let moving = range(0, 1_500)?;
     let pairs = rig.fill(STEP, SOURCE, &moving.into(), 2_000).await?;
     let whole = transfer(&rig, moving);
-    start(&rig, &whole).await?;
-    let first = stage.engine().poll_migration(&whole).await;
-    first.map_err(|error| failure(STEP, format!("carrying on: {error}")))?;
-    if !stage.can_stop_migrations() {
-        let stopped = stage.engine().stop(&whole).await;
-        ensure(STEP, stopped == Ok(Stopped::NotYet), || {
-            format!("this engine cannot stop one, and says {stopped:?}")
-        })?;
-        carry_through(&mut rig, moving).await?;
-        rig.settle(STEP).await?;
-        return rig.has(STEP, TARGET, &pairs).await;
-    }
+    let mover = start(&rig, &whole).await?;
     let deadline = Instant::now() + PATIENCE;
-    loop {
-        let stopped = stage.engine().stop(&whole).await;
-        match stopped.map_err(|error| failure(STEP, error))? {
-            Stopped::Yes => break,
-            Stopped::NotYet if Instant::now() > deadline => {
-                return Err(failure(STEP, "it is told again and again to take longer"));
-            }
-            Stopped::NotYet => sleep(LOOK_AGAIN).await,
+    let at_target = loop {
+        mover.call_off(&whole).await.map_err(|error| failure(STEP, error))?;
+        let report = mover.report(&whole).await;
+        if is_quiet(&report, moving) {
+            break arrived(&report, moving);
         }
-    }
-    let again = stage.engine().stop(&whole).await;
-    ensure(STEP, again == Ok(Stopped::Yes), || format!("stopped once more, it says {again:?}"))?;
-    let at_target = own_slots(&rig, TARGET).await?.common(&moving.into());
-    let at_source = own_slots(&rig, SOURCE).await?.common(&moving.into());
-    let both = at_target.common(&at_source);
+        ensure(STEP, Instant::now() < deadline, || format!("it does not end: {report:?}"))?;
+        sleep(LOOK_AGAIN).await;
+    };
+    let again = mover.call_off(&whole).await;
+    ensure(STEP, again.is_ok(), || format!("called off once more, it says {again:?}"))?;
+    let at_source = SlotSet::from(moving).without(&at_target);
+    let kept = at_source.without(&own_slots(&rig, SOURCE).await?);
+    ensure(STEP, kept.is_empty(), || format!("{kept} have no owner"))?;
+    let both = at_source.common(&own_slots(&rig, TARGET).await?);
     ensure(STEP, both.is_empty(), || format!("{both} have two owners"))?;
-    let none = SlotSet::from(moving).without(&at_target).without(&at_source);
-    ensure(STEP, none.is_empty(), || format!("{none} have no owner"))?;
     if !at_target.is_empty() {
         rig.move_slots(&at_target, SOURCE, TARGET);
     }
@@ -99,8 +86,8 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
     // The remaining slots can be migrated after the stop.
     const REST: &str = "the rest of a stopped migration";
     if let Some(rest) = at_source.ranges().first().copied() {
-        start(&rig, &transfer(&rig, rest)).await?;
-        carry_through(&mut rig, rest).await?;
+        let mover = start(&rig, &transfer(&rig, rest)).await?;
+        carry_through(&mut rig, &*mover, rest).await?;
         rig.settle(REST).await?;
         let goes = |pair: &(String, String)| {
             SlotRange::single(hash_slot(&pair.0)).is_some_and(|slot| slot.overlaps(rest))
@@ -116,49 +103,59 @@ fn range(first: u16, last: u16) -> ScenarioResult<SlotRange> {
 }
 
 fn transfer(rig: &Rig<'_>, slots: SlotRange) -> Transfer {
-    let (source, target) = (&rig.nodes[SOURCE], &rig.nodes[TARGET]);
-    Transfer {
-        slots,
-        source: source.access.clone(),
-        source_id: source.id.clone(),
-        target: target.access.clone(),
-        target_id: target.id.clone(),
-        attempts: 0,
+    let [source, target] =
+        [SOURCE, TARGET].map(|at| (rig.nodes[at].id.clone(), rig.access(at).clone()));
+    Transfer::new(slots, source, target)
+}
+
+/// Begins a transfer by the method that the engine chooses.
+async fn start<'a>(rig: &Rig<'a>, transfer: &Transfer) -> ScenarioResult<Box<dyn Mover + 'a>> {
+    const STEP: &str = "starting a migration";
+    let engine = rig.stage.engine();
+    let choice = engine.choose(transfer, StepTerms::default()).await;
+    let method = choice.map_err(|error| failure(STEP, error))?.method;
+    let mover = engine.mover(method).map_err(|error| failure(STEP, error))?;
+    match (mover.send(transfer).await, method) {
+        (Ok(Sent::Carried(_)), Method::KeyByKey) | (Ok(Sent::Begun), _) => Ok(mover),
+        (sent, _) => Err(failure(STEP, format!("{sent:?}"))),
     }
 }
 
-async fn start(rig: &Rig<'_>, transfer: &Transfer) -> ScenarioResult {
-    const STEP: &str = "starting a migration";
-    let started = rig.stage.engine().migrate(transfer).await;
-    ensure(STEP, started == Ok(Started::Accepted), || format!("{started:?}"))
+/// The slots that both ends give to the target.
+fn arrived(report: &Report, slots: SlotRange) -> SlotSet {
+    match (&report.source, &report.target) {
+        _ if report.arrival(slots) == Arrival::Served && report.was_sent(slots) => slots.into(),
+        (Ok(source), Ok(target)) => source.moved.common(&target.moved).without(&source.open),
+        _ => SlotSet::default(),
+    }
 }
 
-/// Completes a slot migration as the cluster controller does: records the new owner of the moved slots in the topology,
-/// and starts another migration for the slots that have not moved yet. The topology is not sent to the nodes.
-async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> ScenarioResult {
+/// Whether both ends agree, and neither works on the slots.
+fn is_quiet(report: &Report, slots: SlotRange) -> bool {
+    let state = report.task.as_ref().map(|it| it.state);
+    report.source == report.target
+        && report.source.as_ref().is_ok_and(|it| it.open.is_empty())
+        && !matches!(state, Some(MigrationState::Running | MigrationState::Retrying))
+        && report.arrival(slots) != Arrival::Open
+}
+
+/// Completes a transfer that has begun, and records the new owner in the topology. That is not sent to the nodes.
+async fn carry_through(rig: &mut Rig<'_>, mover: &dyn Mover, slots: SlotRange) -> ScenarioResult {
     const STEP: &str = "carrying a migration on";
     let mut deadline = Instant::now() + PATIENCE;
     let mut rest = SlotSet::from(slots);
     while let Some(part) = rest.ranges().first().copied() {
-        if Instant::now() > deadline {
-            return Err(failure(STEP, format!("{rest} did not arrive in time")));
-        }
-        let status = rig.stage.engine().poll_migration(&transfer(rig, part)).await;
-        let status = status.map_err(|error| failure(STEP, error))?;
-        let status = status.ok_or_else(|| failure(STEP, "the source knows of none"))?;
-        let is_ours = status.destination == rig.nodes[TARGET].id && status.slots == part;
-        ensure(STEP, is_ours, || format!("{part} are on their way, not {status:?}"))?;
-        let moved = match status.state {
-            MigrationState::Succeeded => part.into(),
-            MigrationState::Running => status.moved,
-            MigrationState::Failed => return Err(failure(STEP, format!("{:?}", status.reason))),
-        };
-        if moved.is_empty() {
-            sleep(LOOK_AGAIN).await;
-        } else {
+        let report = mover.report(&transfer(rig, part)).await;
+        ensure(STEP, Instant::now() < deadline, || format!("{rest} did not arrive: {report:?}"))?;
+        let moved = arrived(&report, part);
+        if !moved.is_empty() {
             deadline = Instant::now() + PATIENCE;
             rest = rest.without(&moved);
             rig.move_slots(&moved, SOURCE, TARGET);
+        } else if report.task.is_none() {
+            mover.send(&transfer(rig, part)).await.map_err(|error| failure(STEP, error))?;
+        } else {
+            sleep(LOOK_AGAIN).await;
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::export::{Export, SlotImport};
 use super::network::TwinNetwork;
 use super::node::{Liveness, TwinNode};
-use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
+use crate::migration::{Arrival, Migration, MigrationState, Sent, Transfer};
 use crate::names::NodeAddr;
 use crate::node::NodeError;
 use crate::slots::SlotRange;
@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const LEAST: Duration = Duration::from_millis(20);
 
 impl TwinNetwork {
-    pub(super) fn migrate(&mut self, transfer: &Transfer) -> Result<Started, NodeError> {
+    pub(super) fn migrate(&mut self, transfer: &Transfer) -> Result<Sent, NodeError> {
         let refused = |reason: &Message| Err(NodeError::Refused(reason.into()));
         let (slots, id) = (transfer.slots, &transfer.target_id);
         let Some(source) = self.nodes.get_mut(&transfer.source.addr) else {
@@ -42,10 +42,10 @@ impl TwinNetwork {
         let to = target.addr.clone();
         let last = source.run.export.as_ref();
         if last.is_some_and(|export| export.state == MigrationState::Running) {
-            return Ok(Started::Busy);
+            return Ok(Sent::Busy);
         }
         if source.run.closed.is_some_and(|closed| closed.overlaps(slots)) {
-            return Ok(Started::AlreadyMigrated);
+            return Ok(Sent::Forbidden);
         }
         let keys = u32::try_from(source.data.count(&slots.into())).unwrap_or(u32::MAX);
         source.run.export = Some(Export {
@@ -59,7 +59,7 @@ impl TwinNetwork {
         });
         self.sending.push(transfer.source.addr.clone());
         self.advance_migrations();
-        Ok(Started::Accepted)
+        Ok(Sent::Begun)
     }
 
     /// Advances all running migrations to the current time.
@@ -83,35 +83,6 @@ impl TwinNetwork {
             }
         }
         Some(source.run.export.insert(export).state)
-    }
-
-    /// Stops a migration. Slots that have arrived go back to the source, unless a topology already names their new
-    /// owner.
-    pub(super) fn stop(&mut self, transfer: &Transfer) -> Stopped {
-        let addrs = [&transfer.source.addr, &transfer.target.addr];
-        let [Some(source), Some(target)] = self.nodes.get_disjoint_mut(addrs) else {
-            return Stopped::NotYet;
-        };
-        if target.liveness != Liveness::Up {
-            return Stopped::NotYet;
-        }
-        let ours = |export: &Export| {
-            export.slots == transfer.slots && export.destination == transfer.target_id
-        };
-        let Some(export) = source.run.export.take_if(|export| ours(export)) else {
-            return Stopped::Yes;
-        };
-        if target.imports_from(addrs[0]) {
-            target.abort_import();
-        }
-        if export.state == MigrationState::Succeeded && source.is_master_of(export.slots) {
-            source.data.import(&target.data, export.slots);
-            target.run.received.remove(export.slots);
-            target.run.import = None;
-            source.run.sent.retain(|(sent, _)| *sent != export.slots);
-            source.run.closed = None;
-        }
-        Stopped::Yes
     }
 }
 
@@ -163,26 +134,22 @@ fn send(
 }
 
 impl TwinNode {
-    /// The node's last outgoing migration. Only a master reports one.
-    pub(super) fn migration(&self) -> Result<Option<Migration>, NodeError> {
-        if self.membership.is_none() {
-            let reason = "CLUSTERDOWN The cluster is not initialized";
-            return Err(NodeError::Refused(reason.into()));
-        }
-        let export = self.run.export.as_ref();
-        Ok(export.filter(|_| self.role() == Role::Master).map(Export::report))
+    /// The node's last outgoing migration. Only a master with a topology reports one.
+    pub(super) fn migration(&self) -> Option<Migration> {
+        let export = self.run.export.as_ref().filter(|_| self.membership.is_some());
+        export.filter(|_| self.role() == Role::Master).map(Export::report)
     }
 
-    /// How far an incoming migration of these slots has progressed at this simulated node.
-    pub(super) fn arrival(&self, slots: SlotRange) -> Arrival {
-        let import = self.run.import.as_ref();
-        let import = import.filter(|it| it.slots == slots && self.role() == Role::Master);
-        match import.map(|import| import.state) {
-            Some(MigrationState::Running) => Arrival::Open,
-            Some(MigrationState::Succeeded) if self.serves().contains(slots) => Arrival::Served,
-            Some(MigrationState::Succeeded) => Arrival::Remembered,
-            Some(MigrationState::Failed) | None => Arrival::No,
-        }
+    /// The slots of the node's last import, and how far that has come. Only a master reports one.
+    pub(super) fn last_import(&self) -> Option<(SlotRange, Arrival)> {
+        let import = self.run.import.as_ref().filter(|_| self.role() == Role::Master)?;
+        let arrival = match import.state {
+            MigrationState::Running => Arrival::Open,
+            MigrationState::Succeeded if self.serves().contains(import.slots) => Arrival::Served,
+            MigrationState::Succeeded => Arrival::Remembered,
+            MigrationState::Retrying | MigrationState::Failed => Arrival::No,
+        };
+        Some((import.slots, arrival))
     }
 
     /// Aborts a running import of slots. If the node is a running master, it deletes the keys that have arrived. That

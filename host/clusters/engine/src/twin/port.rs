@@ -16,7 +16,7 @@ use crate::commands::EngineCommands;
 use crate::contents::{Contents, Depth, SlotContents};
 use crate::engine::Engine;
 use crate::forks::LogComparison;
-use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
+use crate::migration::{Carried, Choice, Claim, Method, Mover, Report, Sent, StepTerms, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::slots::{SlotRange, SlotSet};
@@ -134,7 +134,7 @@ impl Engine for Twin {
     }
 
     async fn persists_topology(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        self.on(node, |node| !node.run.is_volatile).await
+        self.on(node, |node| !node.run.is_volatile && !node.settings.keeps_migrated_slots).await
     }
 
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
@@ -145,14 +145,17 @@ impl Engine for Twin {
         self.on(node, |node| node.settings.compares_histories).await
     }
 
-    async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        self.on(&transfer.target, |node| node.arrival(transfer.slots)).await
+    async fn choose(&self, transfer: &Transfer, _: StepTerms) -> Result<Choice, NodeError> {
+        let is_redis = self.on(&transfer.source, |node| node.settings.keeps_migrated_slots).await?;
+        Ok(Choice::of(if is_redis { Method::Atomic } else { Method::Kvrocks }))
     }
 
-    async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
-        let last = self.poll_migration(transfer).await?;
-        Ok(last
-            .is_some_and(|it| it.slots == transfer.slots && it.state == MigrationState::Succeeded))
+    async fn write_forbidden_slots(
+        &self,
+        node: &NodeAccess,
+        slots: &SlotSet,
+    ) -> Result<Option<SlotRange>, NodeError> {
+        self.on(node, |node| node.run.closed.filter(|it| slots.overlaps(*it))).await
     }
 
     /// Each key counts as 32 KiB, so that a hundred keys take several steps.
@@ -230,24 +233,15 @@ impl EngineCommands for Twin {
         self.push_topology(node, id, topology, force).await
     }
 
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.at(&transfer.source, |network| network.migrate(transfer)).await
-    }
-
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        self.on(&transfer.source, |node| node.migration()).await?
+    fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
+        match method {
+            Method::Atomic | Method::Kvrocks => Ok(Box::new(TwinMover(self, method))),
+            Method::KeyByKey => Err(NodeError::no_migrations()),
+        }
     }
 
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
         self.on(&transfer.target, TwinNode::abort_import).await
-    }
-
-    async fn interrupt(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.abort_import(transfer).await
-    }
-
-    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.at(&transfer.source, |network| Ok(network.stop(transfer))).await
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {
@@ -268,6 +262,37 @@ impl EngineCommands for Twin {
 
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.at(node, |network| network.change(&node.addr, TwinNode::reset).ok_or_else(gone)).await
+    }
+}
+
+/// Moves slots between the nodes of a twin.
+struct TwinMover<'a>(&'a Twin, Method);
+
+#[async_trait]
+impl Mover for TwinMover<'_> {
+    async fn report(&self, transfer: &Transfer) -> Report {
+        let source = self.0.on(&transfer.source, |node| (node.migration(), node.serves())).await;
+        let target = self.0.on(&transfer.target, |node| (node.last_import(), node.serves())).await;
+        if self.1 == Method::Kvrocks {
+            return Report::of_kvrocks(source.map(|it| it.0), target.map(|it| it.0));
+        }
+        let slots = SlotSet::from(transfer.slots);
+        let claim = |moved| Claim { moved, open: SlotSet::default() };
+        let task = source.as_ref().ok().and_then(|(task, _)| task.clone());
+        Report {
+            task: task.filter(|it| it.slots == transfer.slots),
+            source: source.map(|(_, served)| claim(slots.without(&served))),
+            target: target.map(|(_, served)| claim(slots.common(&served))),
+            import: None,
+        }
+    }
+
+    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+        self.0.at(&transfer.source, |network| network.migrate(transfer)).await
+    }
+
+    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+        self.0.abort_import(transfer).await.map(|()| Carried::default())
     }
 }
 

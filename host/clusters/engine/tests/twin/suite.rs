@@ -25,10 +25,6 @@ impl Stage for TwinStage {
         EngineKind::Kvrocks
     }
 
-    fn can_stop_migrations(&self) -> bool {
-        true
-    }
-
     async fn node(&self) -> NodeAccess {
         self.0.start("a password")
     }

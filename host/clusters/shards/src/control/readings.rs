@@ -86,7 +86,7 @@ impl Readings {
 
     /// Returns a reason to wait if `master` has restarted and its data is not checked yet. It compares the process id
     /// in `probe` with the stored one. The function [`unchecked`] loads the stored ids and calls this.
-    pub(super) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
+    pub(crate) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
         let is_another = self.processes.get(&master.id)? != probe.process.as_ref()?;
         is_another.then(|| {
             message!(

@@ -100,6 +100,11 @@ fn first_version() -> u64 {
 }
 
 impl Node {
+    /// Whether the leader has last found that the node does not answer.
+    pub(crate) fn is_down(&self) -> bool {
+        self.outage == Some(Outage::Down)
+    }
+
     /// The node's site: the one that the operator has named, or else the one found from its address.
     pub fn site(&self) -> Option<&str> {
         self.placement.site.as_deref().or(self.found_at.as_deref())

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use portolan_engine::{NodeId, ReplicaHistory, Role, SlotRange, SlotSet, Topology, TopologyNode};
 
-use crate::migration::{Job, JobState};
 use crate::model::Cluster;
+use crate::moves::{Job, JobState};
 
 /// A cluster, with the topology that its nodes should have.
 pub(crate) struct DesiredTopology {
@@ -60,7 +60,7 @@ impl DesiredTopology {
             let source = job.ends(cluster).and_then(|(from, _)| cluster.shards[from].master());
             source.is_some_and(|source| source.id == *master)
         };
-        let job = self.moving.iter().filter(|job| job.state.is_under_way()).find(is_source);
+        let job = self.moving.iter().filter(|job| job.state().is_under_way()).find(is_source);
         job.filter(|_| !cluster.uses_gossip())
     }
 
@@ -88,16 +88,22 @@ fn appointed(cluster: &Cluster) -> Vec<NodeId> {
 
 fn imports(cluster: &Cluster, jobs: &[Job]) -> Vec<(SlotRange, NodeId)> {
     let begun =
-        jobs.iter().filter(|job| job.started_at_ms.is_some() && job.state != JobState::Done);
+        jobs.iter().filter(|job| job.started_at_ms.is_some() && job.state() != JobState::Done);
     let target = |job: &Job| cluster.shards[cluster.index_of(job.target)?].master();
-    begun.filter_map(|job| Some((job.slots, target(job)?.id.clone()))).collect()
+    // While a slot is undone, its source is the one that imports it.
+    let returning = jobs.iter().filter_map(Job::step).flat_map(|step| step.returning.ranges());
+    let source = |slots: &SlotRange| {
+        Some((*slots, cluster.shards[cluster.owner(*slots)?].master()?.id.clone()))
+    };
+    let imports = begun.filter_map(|job| Some((job.slots, target(job)?.id.clone())));
+    imports.chain(returning.filter_map(source)).collect()
 }
 
 /// The slots whose last migration has finished moving them.
-pub(super) fn migrated(cluster: &Cluster, jobs: &[Job]) -> SlotSet {
+pub(crate) fn migrated(cluster: &Cluster, jobs: &[Job]) -> SlotSet {
     let mut slots = SlotSet::default();
     for job in jobs.iter().filter(|job| job.started_at_ms.is_some()) {
-        match job.state {
+        match job.state() {
             JobState::Done => slots.insert(job.slots),
             _ => {
                 slots.remove(job.slots);

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use portolan_consensus::Consistency;
 use portolan_engine::{
-    ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError,
-    Probe, Profile, Pushed, RoleSwitch, SlotRange, StandingConnection, Started, Stopped, TopKeys,
-    Topology, Transfer,
+    Carried, ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Method, NodeAccess,
+    NodeError, Probe, Profile, Pushed, RoleSwitch, Sent, SlotRange, SlotSet, StandingConnection,
+    TopKeys, Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
@@ -143,8 +143,7 @@ impl<'a> Door<'a> {
     }
 
     /// Checks that Portolan may send a command to a migration's source master, and that the server there is the
-    /// expected node. `warrant` says on whose authority the command is sent. The identity of the migration's target is
-    /// checked later, with each batch of keys.
+    /// expected node. `warrant` says on whose authority the command is sent.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -478,52 +477,48 @@ impl Door<'_> {
         self.commands()?.load_functions(&self.admit(node, Warrant::Own).await?, code).await
     }
 
-    /// Starts a migration. The target's identity is checked too, because a Kvrocks target deletes any keys that it has
-    /// in those slots.
-    pub(crate) async fn migrate(self, transfer: &Transfer) -> Result<Started, NodeError> {
-        let transfer = self.admit_source(transfer, Warrant::Own).await?;
-        let target = self.admit_end(&transfer.target, Warrant::Own).await?;
-        self.commands()?.migrate(&Transfer { target, ..transfer }).await
+    /// Sends slots. The target's identity is checked too, because a Kvrocks target deletes any keys that it has in them.
+    pub(crate) async fn send(self, method: Method, transfer: &Transfer) -> Result<Sent, NodeError> {
+        let transfer = self.admit_both(transfer, Warrant::Own).await?;
+        self.commands()?.mover(method)?.send(&transfer).await
     }
 
-    /// Asks the source for the state of a migration. On Redis and Valkey, this call also moves the next keys.
-    pub(crate) async fn poll_migration(
+    pub(crate) async fn call_off(
+        self,
+        method: Method,
+        transfer: &Transfer,
+    ) -> Result<Carried, NodeError> {
+        let transfer = match method {
+            // Valkey cancels at the source, so its target need not answer.
+            Method::Atomic => self.admit_source(transfer, Warrant::Undo).await?,
+            Method::KeyByKey | Method::Kvrocks => self.admit_both(transfer, Warrant::Undo).await?,
+        };
+        self.commands()?.mover(method)?.call_off(&transfer).await
+    }
+
+    pub(crate) async fn take_back(
         self,
         transfer: &Transfer,
-    ) -> Result<Option<Migration>, NodeError> {
-        self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
+        slots: &SlotSet,
+    ) -> Result<(), NodeError> {
+        self.commands()?.take_back(&self.admit_both(transfer, Warrant::Undo).await?, slots).await
     }
 
-    /// Marks the half-moved slots of a Redis or Valkey migration as `MIGRATING` and `IMPORTING` again. Returns how many
-    /// keys had already moved, but were then written again at the source node.
-    pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
-        match self.cluster.uses_gossip() {
-            true => {
-                self.commands()?.reopen(&self.admit_source(transfer, Warrant::Own).await?).await
-            }
-            false => Ok(0),
-        }
-    }
-
-    pub(crate) async fn stop(self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.commands()?.stop(&self.admit_source(transfer, Warrant::Undo).await?).await
-    }
-
-    pub(crate) async fn close_untouched(self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.commands()?.close_untouched(&self.admit_source(transfer, Warrant::Undo).await?).await
+    async fn admit_both(
+        self,
+        transfer: &Transfer,
+        warrant: Warrant,
+    ) -> Result<Transfer, NodeError> {
+        let (source, target) = tokio::try_join!(
+            self.admit_end(&transfer.source, warrant),
+            self.admit_end(&transfer.target, warrant)
+        )?;
+        Ok(Transfer { source, target, ..transfer.clone() })
     }
 
     pub(crate) async fn abort_import(self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.commands()?.abort_import(&self.admit_target(transfer).await?).await
-    }
-
-    pub(crate) async fn interrupt(self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.commands()?.interrupt(&self.admit_target(transfer).await?).await
-    }
-
-    async fn admit_target(self, transfer: &Transfer) -> Result<Transfer, NodeError> {
         let target = self.admit_end(&transfer.target, Warrant::Undo).await?;
-        Ok(Transfer { target, ..transfer.clone() })
+        self.commands()?.abort_import(&Transfer { target, ..transfer.clone() }).await
     }
 
     pub(crate) async fn keep_sent_keys(self, transfer: &Transfer) -> Result<(), NodeError> {

@@ -143,6 +143,9 @@ impl Nodes {
             for (metric, total) in [(Metric::Keys, whole.keys), (Metric::Bytes, whole.data_bytes)] {
                 total.into_iter().for_each(|total| load.set_average(metric, total as f64));
             }
+            // Without a window, the server's own rate stands in.
+            let rate = whole.ops_per_second.filter(|_| !purpose.has_slots());
+            rate.into_iter().for_each(|rate| load.set_average(Metric::Ops, rate));
             load.figures.sort_by_key(|it| it.metric);
             load
         });
@@ -183,7 +186,8 @@ impl Nodes {
         };
         let mut readings = vec![read().await?];
         let windows = match purpose {
-            Purpose::Totals | Purpose::Sizes => 1,
+            Purpose::Totals => 0,
+            Purpose::Sizes => 1,
             Purpose::Schedule => WINDOWS.1,
             _ => WINDOWS.0,
         };
@@ -221,12 +225,13 @@ impl Nodes {
                 SlotSet::from(Vec::from_iter(fullest.filter_map(|(it, _)| SlotRange::single(it))))
             }
         };
-        let (mut filled, mut is_estimate) = (vec![], false);
+        let (mut filled, mut is_estimate, mut is_sampled) = (vec![], false, false);
         for range in slots.ranges() {
             let found = engine.contents(&access, *range, Depth::Survey(deadline)).await?;
             found.biggest.0.iter().for_each(|(name, bytes)| load.biggest.offer(name, *bytes));
             found.most_used.0.iter().for_each(|(name, uses)| load.most_used.offer(name, *uses));
             is_estimate |= found.is_estimate;
+            is_sampled |= found.is_sampled;
             filled.extend(found.filled);
         }
         let scanned = filled.iter().filter(|it| it.biggest_key_bytes > 0);
@@ -235,7 +240,7 @@ impl Nodes {
         // Redis counts the keys of a slot that it has no time to measure. Kvrocks has to read them, and the size of a
         // collection comes from a few of its elements.
         let (keys, bytes) = match cluster.uses_gossip() {
-            true => (Source::Measured, source(!is_estimate)),
+            true => (Source::Measured, source(!is_estimate && !is_sampled)),
             false => (source(Instant::now() < deadline), Source::Sampled),
         };
         load.set((Metric::Keys, keys), filled.iter().map(|it| (it.slot, it.keys as f64)));

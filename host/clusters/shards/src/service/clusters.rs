@@ -19,10 +19,10 @@ use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, NewNode, Node, Outage, Shard};
+use crate::moves::plans::KEPT_SNAPSHOTS;
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::placement::{Placement, spread};
-use crate::plans::KEPT_SNAPSHOTS;
 use crate::store::ClusterStore;
 
 /// Nodes to add, and the credentials that they share.

@@ -17,8 +17,8 @@ use crate::control::{
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
-use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
+use crate::moves::Migrations;
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::probed::{ProbeResult, ProbedShard};

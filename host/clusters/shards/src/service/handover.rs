@@ -11,7 +11,7 @@ use crate::control::complete_handover;
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node};
-use crate::nodes::UnsettledSlots;
+use crate::moves::UnsettledSlots;
 
 impl Failover<'_> {
     /// Hands the shard over from its master to the chosen replica. `before` is the master's probe result from before
@@ -227,7 +227,6 @@ impl Failover<'_> {
     /// the imported slots.
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
         let nodes = &self.failovers.nodes;
-        let engine = nodes.engine(cluster);
         let migrations =
             nodes.transfers_at(self.cluster_ref, cluster, self.master).await?.into_iter();
         for (_, transfer) in migrations.filter(|(_, it)| it.source_id != self.master.id) {
@@ -235,7 +234,7 @@ impl Failover<'_> {
             // Wait until the abort is complete: the master deletes the keys that have arrived, and its replica must get
             // those deletions too.
             let deadline = Instant::now() + self.request.sync_timeout();
-            while engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open
+            while nodes.arrival(cluster, &transfer).await.map_err(failed())? == Arrival::Open
                 && Instant::now() < deadline
             {
                 nodes.door(cluster).abort_import(&transfer).await.map_err(failed())?;

@@ -15,8 +15,8 @@ use super::Failovers;
 use super::failover::{Failover, FailoverRequest};
 use crate::control::unchecked;
 use crate::error::ShardsError;
-use crate::migration::Migrations;
 use crate::model::{Cluster, Node, Outage};
+use crate::moves::Migrations;
 use crate::names::ClusterRef;
 use crate::nodes::{PushReport, Unreached};
 

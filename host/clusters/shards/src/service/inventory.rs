@@ -7,9 +7,9 @@ use portolan_types::{Message, message};
 use super::replica_sets::unknown_replica;
 use super::{parse_cluster, parse_name};
 use crate::error::ShardsError;
-use crate::migration::{Job, JobState};
 use crate::model::Rival;
 use crate::model::{Cluster, Node, no_shard};
+use crate::moves::Job;
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::nodes::subscribed_sentinels;
@@ -50,7 +50,7 @@ impl Inventory {
     ) -> Result<(ClusterView, Cluster), ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
-        let moving = queue.jobs.iter().find(|job| job.is_running());
+        let moving = queue.jobs.iter().filter(|job| job.is_running());
         let view = ClusterView::of(name, &stored.document, moving, &self.nodes.secrets, reveal)?;
         Ok((view, stored.document))
     }
@@ -112,11 +112,8 @@ impl Inventory {
         seen: &[ProbeResult],
     ) {
         let pending = |jobs: &[Job]| {
-            let jobs =
-                jobs.iter().filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
-            SlotSet::from(Vec::from_iter(
-                jobs.filter(|job| !job.cannot_stop()).map(|job| job.slots),
-            ))
+            let jobs = jobs.iter().filter(|job| job.is_pending() && !job.is_stuck());
+            SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
         };
         // Read the migration queue before and after asking the masters, because a migration may begin or end meanwhile.
         let jobs = self.store.jobs(cluster_ref).await;
@@ -129,7 +126,7 @@ impl Inventory {
             Vec::from_iter(join_all(asked).await.into_iter().map(Option::unwrap_or_default));
         // After a failover, one end or both have no marks.
         if open.iter().any(|it| !it.without(&before).is_empty())
-            || jobs.iter().any(|job| job.steps.current.is_some_and(|it| !before.contains(it.slots)))
+            || jobs.iter().any(|job| job.step().is_some_and(|it| !before.contains(it.slots)))
         {
             for half in self.nodes.half_moved_slots(cluster, &jobs).await {
                 half.slots.ranges().iter().for_each(|it| open[half.at].insert(*it));

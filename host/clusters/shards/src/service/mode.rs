@@ -15,7 +15,6 @@ use super::{Provisioner, PushReport};
 use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
-use crate::migration::JobState;
 use crate::model::{Cluster, Node, Rival};
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
@@ -145,8 +144,7 @@ impl Provisioner {
         let managed = until_settled(|| async {
             let (stored, (_, queue)) =
                 tokio::try_join!(self.store.cluster(cluster_ref), self.store.queue(cluster_ref))?;
-            let is_migrating =
-                queue.jobs.iter().any(|it| it.state.is_under_way() || it.state == JobState::Queued);
+            let is_migrating = queue.jobs.iter().any(|it| it.is_pending());
             if is_migrating || stored.document.is_failing_over() {
                 return Err(ShardsError::Conflict(still_changing()));
             }

@@ -180,7 +180,7 @@ impl Configurator {
     }
 
     /// Changes a stored cluster without sending anything to its nodes, and returns it.
-    pub(super) async fn note(
+    pub(crate) async fn note(
         &self,
         namespace: &str,
         name: &str,

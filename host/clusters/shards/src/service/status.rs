@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use super::Inventory;
 use crate::error::ShardsError;
 use crate::keys;
-use crate::migration::{JobView, Migrations};
 use crate::model::Cluster;
+use crate::moves::plans::Plans;
+use crate::moves::{JobView, Migrations};
 use crate::names::ClusterRef;
-use crate::plans::Plans;
 use crate::restored::yielded;
 use crate::spread;
 use crate::views::ClusterView;
@@ -87,7 +87,7 @@ impl Inventory {
         let key = keys::migrations(cluster_ref);
         let queue: Option<Stored<Migrations>> = self.store.load(&key, Consistency::Stale).await?;
         let jobs = queue.map(|stored| stored.document.jobs).unwrap_or_default();
-        let moving = jobs.iter().find(|job| job.is_running());
+        let moving = jobs.iter().filter(|job| job.is_running());
         let mut view = ClusterView::of(
             cluster_ref.cluster.as_str(),
             &cluster,

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use portolan_consensus::documents::DocumentError;
@@ -168,6 +169,14 @@ impl Group for MemoryGroup {
         };
         let (second, third) = tokio::join!(self.misses(cluster_ref, id), third);
         DownVotes { down: 1 + usize::from(second) + usize::from(third), voters: VOTERS }
+    }
+
+    fn changed(&self, _: &str) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    fn awaited_upgrade(&self) -> Option<Message> {
+        None
     }
 
     fn key(&self) -> Option<ClusterKey> {

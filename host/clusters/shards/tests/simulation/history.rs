@@ -10,7 +10,7 @@ use portolan_consensus::documents::{Document, decode};
 use portolan_consensus::{Op, Txn};
 use portolan_engine::NodeAddr;
 use portolan_engine::twin::Twin;
-use portolan_shards::{Cluster, EventKind, Job};
+use portolan_shards::{Cluster, EventKind, JobState};
 use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -40,6 +40,15 @@ pub(crate) struct Queue {
 }
 
 impl Document for Queue {}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Job {
+    pub(crate) id: u64,
+    pub(crate) slots: portolan_engine::SlotRange,
+    pub(crate) target: u64,
+    pub(crate) state: JobState,
+    pub(crate) reason: Option<Message>,
+}
 
 /// The simulated faults and requests that would justify replacing a master.
 #[derive(Default)]

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use portolan_store::{MemberId, Space, State};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::{Document, Stored, decode, stored};
@@ -71,12 +72,15 @@ pub enum Feature {
     /// The private networks and the backup schedule that administrators set for all members. A group that was
     /// [founded](Member::was_founded_with) without them ignores them by default.
     GroupSettings,
+    /// Steps of slot migrations that name their method and can be undone, and the consent to a single copy.
+    UndoableSteps,
 }
 
 impl Feature {
     fn level(self) -> u32 {
         match self {
             Self::GroupSettings => 3,
+            Self::UndoableSteps => 6,
         }
     }
 }
@@ -101,6 +105,18 @@ impl Member {
     /// previous release cannot read.
     pub fn has_feature(&self, feature: Feature) -> bool {
         self.has_level(feature.level())
+    }
+
+    /// Why the group lacks a feature; `None` if it has it. Only the leader knows which members it waits for.
+    pub fn why_without(&self, feature: Feature) -> Option<Message> {
+        (!self.has_feature(feature)).then(|| {
+            self.0.upgrade.check.objection().unwrap_or_else(|| {
+                message!(
+                    "group-upgrade-is-not-complete",
+                    "the upgrade of the members is not complete"
+                )
+            })
+        })
     }
 
     pub(super) fn has_level(&self, level: u32) -> bool {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_store::{MemberId, Revision, Space};
-use portolan_types::Message;
+use portolan_types::{Message, message};
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,12 +30,17 @@ pub(super) struct LevelCheck {
     /// [`crate::Options::awaits_level_check`].
     is_awaited: bool,
     check: OnceLock<Check>,
+    /// What kept the level from rising at the leader's last try.
     objection: Mutex<Option<Message>>,
 }
 
 impl LevelCheck {
     pub(super) fn new(is_awaited: bool) -> Self {
         Self { is_awaited, check: OnceLock::new(), objection: Mutex::default() }
+    }
+
+    pub(super) fn objection(&self) -> Option<Message> {
+        self.objection.lock().clone()
     }
 
     fn exists(&self) -> bool {
@@ -78,15 +83,15 @@ impl Member {
     }
 }
 
-/// The highest feature level that every member supports. The error lists the members that do not answer or are refused.
-/// A member that is down counts, because it may come back with its old release.
-async fn common_level(member: &Member) -> Result<u32, Vec<MemberId>> {
+/// The highest feature level that every member supports, and the member that holds it there. The error lists the members
+/// that do not answer or are refused. A member that is down counts, because it may come back with its old release.
+async fn common_level(member: &Member) -> Result<(u32, MemberId), Vec<MemberId>> {
     let links = member.core().links();
     let replies = join_all(links.iter().map(|(_, link)| link.hello(ANSWERS_WITHIN))).await;
-    let (mut level, mut absent) = (member.versions().features, Vec::new());
+    let (mut level, mut absent) = ((member.versions().features, member.id()), Vec::new());
     for ((id, _), reply) in links.iter().zip(replies) {
         match reply {
-            Ok(reply) => level = level.min(reply.versions.features),
+            Ok(reply) => level = level.min((reply.versions.features, *id)),
             Err(_) => absent.push(*id),
         }
     }
@@ -107,7 +112,7 @@ async fn raise(member: &Member, common: u32) -> Result<(), Error> {
             return Ok(());
         }
         // The check may have taken long enough for a member to go back to its old release.
-        common_level(member).await.map_or(present, |now| now.min(common))
+        common_level(member).await.map_or(present, |(now, _)| now.min(common))
     };
     let (stored, revision) = member.stored_level();
     if level <= stored {
@@ -134,13 +139,20 @@ async fn round(member: &Member, leads: bool) -> Result<(), Error> {
     }
     let common = common_level(member).await;
     member.set_gate(common.as_ref().err().map_or(&[], Vec::as_slice));
-    match common {
-        Ok(common) if leads && common > member.stored_level().0 => raise(member, common).await,
-        _ => {
-            member.0.upgrade.check.objection.lock().take();
-            Ok(())
+    *member.0.upgrade.check.objection.lock() = match common {
+        Ok((common, _)) if leads && common > member.stored_level().0 => {
+            return raise(member, common).await;
         }
-    }
+        Ok((common, id)) => (common < member.versions().features)
+            .then(|| message!("group-member-is-not-upgraded", "member {id} is not upgraded yet")),
+        Err(absent) => absent.first().map(|id| {
+            message!(
+                "group-member-may-be-old",
+                "member {id} does not answer, and may not be upgraded yet"
+            )
+        }),
+    };
+    Ok(())
 }
 
 /// Keeps track of the group's feature level, and raises it while this member leads.

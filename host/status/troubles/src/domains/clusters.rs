@@ -178,23 +178,23 @@ fn open_slots(
         (!slots.is_empty()).then_some((at, it.id, slots))
     });
     let slots = target.as_ref().map_or(open, |(.., slots)| slots);
-    let mut jobs = jobs.iter().map(|it| &it.job);
     let migrate = Message::verbatim(format!("`portolan migrate NS/NAME {slots} --to SHARD`"));
-    let remedy = match jobs.find(|job| !job.state.is_over() && slots.overlaps(job.slots)) {
+    let found = jobs.iter().find(|it| !it.state.is_over() && slots.overlaps(it.job.slots));
+    let remedy = match found.map(|it| (it.state, &it.job)) {
         None => migrate,
-        Some(job) if job.state.is_under_way() => {
+        Some((state, job)) if state.is_under_way() => {
             let text = message!(
                 "status-half-moved-slots-delay-stop",
-                "the slots {slots} are half moved at shard {index}, and migration {id} cannot stop until its target \
-                 takes writes and has room for them",
+                "the slots {slots} are half moved at shard {index}, and migration {id} can neither finish nor undo them \
+                 until its target answers, takes writes and has room for them",
                 id = job.id
             );
             return Some((TroubleKind::MigrationStalled, text));
         }
-        Some(job) if target.as_ref().is_none_or(|(_, id, _)| *id == job.target) => {
+        Some((_, job)) if target.as_ref().is_none_or(|(_, id, _)| *id == job.target) => {
             Message::verbatim(format!("`portolan migration resume NS/NAME {}`", job.id))
         }
-        Some(job) => message!(
+        Some((_, job)) => message!(
             "status-cancel-then-migrate",
             "`portolan migration cancel NS/NAME {id}` and then {migrate}",
             id = job.id
@@ -325,7 +325,7 @@ fn migration(view: &JobView) -> Option<(TroubleKind, Message)> {
         slots = job.slots
     );
     let minutes = view.elapsed_ms.unwrap_or_default() / 60_000;
-    match (job.state, job.reason.as_ref()) {
+    match (view.state, job.reason.as_ref()) {
         (JobState::Failed, reason) => {
             let reason = reason
                 .cloned()
@@ -361,7 +361,7 @@ fn migration(view: &JobView) -> Option<(TroubleKind, Message)> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_shards::{Job, MovingSlots, NodeReport, Replication, ShardTraits};
+    use portolan_shards::{MovingSlots, NodeReport, Replication, ShardTraits};
     use serde_json::json;
 
     use super::*;
@@ -402,15 +402,8 @@ mod tests {
 
     fn job(state: &str) -> JobView {
         let job = json!({"id": 3, "slots": "1-9", "target": 1, "slot_only": false, "state": state,
-                         "attempts": 5, "reason": "no answer", "created_at_ms": 0, "not_before_ms": 0});
-        let job: Job = serde_json::from_value(job).unwrap();
-        JobView {
-            slots_total: 9,
-            elapsed_ms: None,
-            rate_slots_per_s: None,
-            expected_end_ms: None,
-            job,
-        }
+                         "attempts": 5, "reason": "no answer", "created_at_ms": 0, "not_before_ms": 0, "slots_total": 9});
+        serde_json::from_value(job).unwrap()
     }
 
     /// A cluster of one node, at topology version 4.

@@ -8,7 +8,7 @@ pub(super) const KEYS_AT_ONCE: u64 = 1_000;
 /// The most bytes of one `MIGRATE` and of one group, unless they are those of a single key.
 const BYTES_AT_ONCE: u64 = 4 << 20;
 /// The most slots of a group, including the empty ones.
-const SLOTS_AT_ONCE: usize = 64;
+pub(super) const SLOTS_AT_ONCE: usize = 64;
 /// How long the keys of a group should travel. Commands with several keys may get `TRYAGAIN` in an open slot.
 const GROUP_TIME: Duration = Duration::from_millis(8);
 /// The bounds of a group's slots with keys. Opening a group takes two round trips, which two `MIGRATE` hide. Near

@@ -13,13 +13,15 @@ use crate::migration::Transfer;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::redis::Redis;
-use crate::redis::contents::memory_usage;
+use crate::redis::contents::{FEW_SAMPLES, memory_usage};
 use crate::redis::open_slots::set_slot;
 
 /// The minimum and maximum timeout of `MIGRATE`, during which the source serves no client. The timeout grows with the
 /// batch's size, because a target that receives a huge key does not answer until it has the whole key.
 const SILENCE_MS: (u64, u64) = (1_500, 20_000);
 const BYTES_PER_MS: u64 = 8 << 10;
+/// The size below which a slot is not measured a second time.
+const SMALL_BYTES: u64 = 256 << 10;
 /// The error code with which `MIGRATE` fails if the target node already has one of the keys.
 const BUSY_KEY: &str = "BUSYKEY";
 /// Part of the error that a migration's source node returns when it is told to give up a slot that still has keys.
@@ -50,12 +52,26 @@ impl Stages<'_> {
         let mut filled = Vec::from_iter(group.iter_mut().filter(|it| it.keys > 0));
         let lists = self.list(0, &Vec::from_iter(filled.iter().map(|it| it.number))).await?;
         let listed = Vec::from_iter(lists.iter().map(Vec::len));
-        for ((slot, batch), listed) in
-            filled.iter_mut().zip(self.batches(0, lists).await?).zip(listed)
-        {
+        let known = filled.iter().zip(&listed).map(|(it, keys)| self.known_bytes(it.number, *keys));
+        let batches = match known.collect::<Option<Vec<u64>>>() {
+            Some(sizes) => {
+                let whole = |(keys, bytes)| Batch { database: 0, keys, bytes };
+                lists.into_iter().zip(sizes).map(whole).collect()
+            }
+            None => self.batches(0, lists).await?,
+        };
+        for ((slot, batch), listed) in filled.iter_mut().zip(batches).zip(listed) {
             slot.measured(batch, listed);
         }
         Ok(group)
+    }
+
+    /// The size of a slot that was small when its step was measured, and has no more keys now.
+    fn known_bytes(&self, slot: u16, keys: usize) -> Option<u64> {
+        let measured = &self.transfer.measured;
+        let found = &measured[measured.binary_search_by_key(&slot, |it| it.slot).ok()?];
+        (found.biggest_key_bytes > 0 && found.bytes < SMALL_BYTES && keys as u64 <= found.keys)
+            .then_some(found.bytes)
     }
 
     pub(super) async fn open(&self, group: &[Slot]) -> Result<(), NodeError> {
@@ -90,14 +106,14 @@ impl Stages<'_> {
         Ok(Sent { keys, is_empty, pace })
     }
 
-    /// Tells the target and then the source that an emptied group belongs to the target. Returns false if the source has
-    /// found keys after all, which the next time slice moves.
-    pub(super) async fn hand_over(&self, group: &[Slot]) -> Result<bool, NodeError> {
+    /// Tells the target and then the source that an emptied group belongs to the target. If the source has found keys
+    /// after all, its slot stays open, and the next time slice moves them.
+    pub(super) async fn hand_over(&self, group: &[Slot]) -> Result<(), NodeError> {
         let Transfer { source, target, target_id, .. } = self.transfer;
         self.set_slots(target, numbers(group, |it| !it.at_target), "NODE", target_id).await?;
         match self.set_slots(source, numbers(group, |_| true), "NODE", target_id).await {
-            Err(NodeError::Refused(reason)) if reason.contains(HAS_KEYS) => Ok(false),
-            answer => answer.map(|()| true),
+            Err(NodeError::Refused(reason)) if reason.contains(HAS_KEYS) => Ok(()),
+            answer => answer,
         }
     }
 
@@ -110,7 +126,7 @@ impl Stages<'_> {
     ) -> Result<(), NodeError> {
         match Vec::from_iter(slots.into_iter().map(|slot| set_slot(slot, state, other))) {
             commands if commands.is_empty() => Ok(()),
-            commands => self.redis.links.run(node, commands).await,
+            commands => self.redis.slot_links.run(node, commands).await,
         }
     }
 
@@ -136,7 +152,8 @@ impl Stages<'_> {
         database: u32,
         lists: Vec<Vec<Vec<u8>>>,
     ) -> Result<Vec<Batch>, NodeError> {
-        let commands = Vec::from_iter(lists.iter().flatten().map(|key| memory_usage(key)));
+        let commands =
+            Vec::from_iter(lists.iter().flatten().map(|key| memory_usage(key, FEW_SAMPLES)));
         let count = commands.len();
         let sizes = match count {
             0 => Vec::new(),

@@ -10,8 +10,9 @@ use crate::simulated::server::Server;
 use crate::simulated::state::{Origin, ServerId, State};
 
 /// The commands whose first argument is their key.
-const KEYED: [&str; 11] = [
+const KEYED: [&str; 12] = [
     "del",
+    "unlink",
     "dump",
     "exists",
     "get",
@@ -62,7 +63,7 @@ impl Server {
                 self.originate(Entry::Set(key, (*new).into()));
                 return OK;
             }
-            ("del", []) => {
+            ("del" | "unlink", []) => {
                 if value.is_some() {
                     self.originate(Entry::Delete(key));
                 }

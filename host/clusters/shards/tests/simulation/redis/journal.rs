@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use crate::history::Job;
 use parking_lot::Mutex;
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Op, Txn};
-use portolan_shards::{Cluster, EventKind, Job};
+use portolan_shards::{Cluster, EventKind};
 use portolan_types::Message;
 use tokio::time::Instant;
 
