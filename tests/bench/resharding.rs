@@ -280,7 +280,7 @@ async fn rebalance(cluster: &ManagedCluster, network: Option<&Network>) {
         "--apply",
         "--wait",
         "--server",
-        &cluster.group.members[0].address(),
+        &format!("http://{}", cluster.group.members[0].address()),
     ]);
     succeeds(command, network).await;
 }

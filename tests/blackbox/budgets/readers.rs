@@ -120,7 +120,7 @@ const READERS: &[(&str, Trial)] = &[
       group/consensus/src/certificates/files.rs group/consensus/src/directory/mod.rs group/store/src/checkpoint/rows.rs
       group/store/src/log/codec.rs group/store/src/log/inventory.rs group/store/src/log/tail.rs group/consensus/src/transport/frame.rs
       portolan/src/extract.rs wasm/included/src/lib.rs wasm/sandbox/src/cache.rs wasm/trust/src/component_store.rs
-      status/troubles/src/recorder/presence.rs group/backup/src/write.rs clusters/shards/src/plans/saved.rs",
+      status/troubles/src/recorder/presence.rs group/backup/src/write.rs clusters/shards/src/moves/plans/saved.rs",
      Own("they read what Portolan has written")),
 ];
 

@@ -90,10 +90,10 @@ impl Scene {
     }
 
     /// No request moves [`SLOT`] to the third shard, and the status says why.
-    async fn keeps_slot_from_third_shard(&self) {
+    async fn keeps_slot_from_third_shard(&self, refusal: &str) {
         for (slots, force) in [(SLOT, false), (SLOT, true), ("3000-4000", false)] {
             let request = json!({"target": 2, "slot": slots, "force": force});
-            assert_refused(&self.ask_to_migrate(request).await, "3300 are half moved to shard 1");
+            assert_refused(&self.ask_to_migrate(request).await, refusal);
         }
         let request = json!({"target": 2, "slot": SLOT, "slot_only": true});
         assert_eq!(self.ask_to_migrate(request).await.status, 400);
@@ -147,11 +147,11 @@ async fn a_slot_that_cannot_return_waits_for_room_across_a_cancel_and_a_restart(
     let mut scene = of_redis_7(1).await;
     let id = scene.gets_stuck(1).await;
     scene.answers(200, "POST", &format!("/migrations/{id}/cancel"), json!({})).await;
-    scene.keeps_slot_from_third_shard().await;
+    scene.keeps_slot_from_third_shard("3300 is not over").await;
 
     scene.group.kill9_all();
     scene.group.restart_all().await;
-    scene.keeps_slot_from_third_shard().await;
+    scene.keeps_slot_from_third_shard("3300 is not over").await;
     scene.job_is(id, "cancelling").await;
     scene.gets_room().await;
     scene.is_whole().await;
@@ -159,12 +159,14 @@ async fn a_slot_that_cannot_return_waits_for_room_across_a_cancel_and_a_restart(
 }
 
 #[tokio::test]
-async fn a_slot_whose_target_dies_is_finished_when_that_returns() {
+async fn a_slot_whose_target_dies_moves_when_that_returns() {
     let durable = RedisOptions::new(Flavour::Redis7).with("appendonly", "yes");
     let mut scene = three_shards(&durable.with("appendfsync", "always"), 1).await;
     let id = scene.gets_stuck(1).await;
     scene.nodes[1].kill();
     assert_eq!(scene.ask_to_migrate(json!({"target": 2, "slot": SLOT})).await.status, 409);
+    // The target forgets its rights and its limit.
+    change_rights(&scene.nodes[0], "+@all").await;
     scene.nodes[1].restart().await;
     scene.job_ends(id, "done").await;
     scene.is_whole().await;
@@ -174,7 +176,7 @@ async fn a_slot_whose_target_dies_is_finished_when_that_returns() {
 async fn a_slot_that_was_half_moved_by_hand_goes_to_no_third_shard_and_the_advice_works() {
     let scene = of_redis_7(1).await;
     scene.half_moves_by_hand(1).await;
-    scene.keeps_slot_from_third_shard().await;
+    scene.keeps_slot_from_third_shard("3300 are half moved to shard 1").await;
     Remedy::of(MigrationStalled, &scene.group.members[0], "migrate").await.works().await;
     scene.job_ends(0, "done").await;
     scene.moves(json!({"target": 2, "slot": SLOT})).await;

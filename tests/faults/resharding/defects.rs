@@ -110,7 +110,8 @@ fn disturbed(disturbance: Disturbance) -> Scenario {
 async fn lost_keys_are_found() {
     let unreported = |harm: &Harm| matches!(harm, Harm::UnreportedLoss(_));
     let too_many = |harm: &Harm| matches!(harm, Harm::MoreThanOneStepLost(_));
-    Defect::DropsKeys.is_found(migration(), &[unreported, too_many]).await;
+    let in_small_steps = Scenario { max_bytes_per_s: Some(2 << 20), ..migration() };
+    Defect::DropsKeys.is_found(in_small_steps, &[unreported, too_many]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

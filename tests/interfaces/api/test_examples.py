@@ -139,6 +139,7 @@ def clusters(api):
     # With keys and a low rate, the plan is still running when it is cancelled.
     writes = "".join(f"setrange key{number} 2000 x\n" for number in range(200))
     subprocess.run(["redis-cli", "-c", "-p", "7001"], input=writes, text=True, stdout=subprocess.DEVNULL, check=True)
+    api.send("rebalance", body={"max_slots": 16, "accept": ["single-copy"]})
     api.all("rebalance list_plans get_plan explain_plan get_snapshot_of_plan get_load_of_shards_and_slots")
     for name in ("apply_plan", "resume_slot_plan"):
         assert api.send(name, body={"max_bytes_per_s": 1024})["data"]["plan"]["state"] == "applying"

@@ -141,7 +141,7 @@ class World:
         self.grow()
         self.wait_for_plugins(self.daemon, ["held", "ready", "ready"])
         eventually("the cluster", lambda: cluster_is_up(self, CART))
-        eventually("a plan", lambda: self.call("POST", f"{CART}/rebalance", {}))
+        eventually("a plan", lambda: self.call("POST", f"{CART}/rebalance", {"accept": ["single-copy"]}))
         for key in ["flags/checkout", "flags/search", "shop/banner", "shop/limits"]:
             self.call("POST", "/write", {"Put": {"key": key, "value": '{"enabled": true}'}})
         self.reader = self.token("wall-screen", "reader")

@@ -48,7 +48,7 @@ def test_memory_is_drawn_over_the_slots_and_a_big_key_is_named_as_text(world, vi
 
 def test_a_plan_is_explained_applied_and_paused(world, visit):
     page = visit(world, CART_PAGE)
-    send(page, "Propose a plan", {})
+    send(page, "Propose a plan", {"If the target has no replica": '["single-copy"]'})
     expect(card(page, "Before").locator(".count small")).to_have_text(["33.3%"] * 3 + ["0.0%"])
     expect(card(page, "After").locator(".count small")).to_have_text(["25.0%"] * 4)
     expect(card(page, "Moves").locator("td.prose")).to_contain_text(["shard"] * 3)

@@ -156,7 +156,7 @@ impl Redis {
                 .enumerate()
                 .flat_map(|(at, keys)| keys.iter().map(move |key| (at, key)));
             let keys = Vec::from_iter(keys);
-            for chunk in keys.chunks(AT_ONCE) {
+            for chunk in keys.chunks(AT_ONCE).take_while(|_| !depth.is_late()) {
                 let names = Vec::from_iter(chunk.iter().map(|(_, key)| key.as_slice()));
                 let sizes = match self.sizes(pass, database, &names).await {
                     Err(NodeError::Refused(_)) => continue,

@@ -2,6 +2,7 @@
 
 mod faults;
 mod operations;
+pub(crate) mod scripts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,14 +90,23 @@ impl Driver {
     }
 
     async fn run(mut self) -> Outcome {
-        let stage = self.stage.clone();
-        self.begin().await;
-        let writer = tokio::spawn(write(stage.clone(), self.random.random()));
-        for _ in 0..STEPS {
-            if !stage.trace.has_failed() {
-                self.step().await;
+        let (shards, per_shard) = (1 + self.below(4), [1, 2, 2, 2, 3, 3][self.below(6)]);
+        self.lay_out(shards, per_shard).await;
+        let steps = async |driver: &mut Self| {
+            for _ in 0..STEPS {
+                if !driver.stage.trace.has_failed() {
+                    driver.step().await;
+                }
             }
-        }
+        };
+        self.under_writes(steps).await
+    }
+
+    /// Does some work while a client writes. Then heals all faults, and checks the cluster.
+    async fn under_writes(mut self, work: impl AsyncFnOnce(&mut Self)) -> Outcome {
+        let stage = self.stage.clone();
+        let writer = tokio::spawn(write(stage.clone(), self.random.random()));
+        work(&mut self).await;
         self.heal();
         sleep(Duration::from_secs(2)).await;
         writer.abort();
@@ -112,9 +122,8 @@ impl Driver {
         }
     }
 
-    async fn begin(&mut self) {
+    async fn lay_out(&mut self, shards: usize, per_shard: usize) {
         let stage = self.stage.clone();
-        let (shards, per_shard) = (1 + self.below(4), [1, 2, 2, 2, 3, 3][self.below(6)]);
         let (kind, settings, lag) = (self.kind, self.settings, self.most_lag_ms);
         stage.trace.note(format!(
             "{kind}: {shards} shards of {per_shard} nodes, {settings:?}, lags up to {lag} ms"

@@ -1,17 +1,19 @@
-//! Rare situations in which the controller or an oracle has failed, each with a seed that plays it.
+//! Rare situations in which the controller or an oracle has failed, each with a seed or a script that plays it.
 //!
 //! A change of the controller's timing can make a seed play something else. With `PORTOLAN_SEEDS=1000`, the test then
 //! names a seed that can take its place. For a fault during a migration, add `PORTOLAN_SEED=1000000`.
 
 use portolan_engine::simulated::Release;
 
+use crate::driver::scripts::Cue::{
+    self, After, Await, Empty, FillDisk, Kill, Mend, Migrate, Restart, Sync, Within,
+};
+use crate::driver::scripts::play;
 use crate::story::{Story, plays};
 use crate::{driver, redis, seeds};
 
 #[rustfmt::skip]
 const KVROCKS: &[(u64, &str, Story)] = &[
-    (165, "a master is emptied while a replica gets a full copy",
-        &["$a applies version *: Slave at 100", "no $a was resynchronised", "+3000 $b restarts without all its data", "+100 $a applies version *: Slave, held"]),
     (630, "the answer to the push that demotes a master is lost",
         &["$a loses * pushes (Answer)", "no $a applies version *: Slave", "takes over shard * from $a, which", "$a applies version *: Slave"]),
     (70, "a successor is emptied before the old master follows it",
@@ -20,24 +22,16 @@ const KVROCKS: &[(u64, &str, Story)] = &[
         &["shards of 1 nodes", "no was added to", "$a was added to shard $s", "+2000 $b restarts without all its data", "shard $s*$b*came back"]),
     (418, "a former master is removed while its successor still follows it",
         &["$a takes over shard * from $b", "no $a applies version *: Master", "$b was removed"]),
-    (111, "a target is emptied before its step is confirmed",
-        &["migration-started", "no migration-done", "$a restarts without all its data", "no migration-done", "lost*the target of migration"]),
     (104, "a new replica takes over from a master that dies just after it has joined",
         &["$a was added to shard $s", "+3000 $b: Killed", "+5000 $a takes over shard $s from $b, which"]),
-    (187, "a target is emptied after its source has forgotten the migration",
-        &["migration-started", "no migration-done", "$a restarts without", "no migration-done", "$b restarts without all its data", "no migration-done", "$a no longer knows of the migration"]),
     (6_622, "a restarted master is replaced, and a third node needs a full copy",
         &["$a restarts without the last", "+3000 $b takes over shard * from $a, which came back", "$c applies version *: Slave at 100", "+3000 $c was resynchronised"]),
     (223, "a master returns with a shorter log, and its successor is cut off before it follows",
         &["$b restarts without the last", "$a takes over shard * from $b", "no $b applies version *: Slave", "$a: CutOff"]),
-    (616, "a disk is full during a migration, and the target is emptied",
-        &["$a: DiskFull", "no $a is mended", "migration-", "no migration-done", "$b restarts without all its data", "the target of migration"]),
     (7_344, "the replica that has an emptied master's writes is removed",
         &["DeleteNode(0, NodeAddr(\"host3", "host1 restarts without all", "host3 was removed"]),
     (26, "a replica's full copy comes from a former master",
         &["host2 has up to 3 writes", "host2 applies version 12", "host2 was resynchronised"]),
-    (3_206, "a full copy is ordered just before the master is replaced",
-        &["host5 applies version 10: Slave at 100", "no host5 was resynchronised", "host6: Killed", "no host5 was resynchronised", "host4 takes over"]),
     (60, "a shard's index shifts under a request",
         &["FailOver { shard: $s", "no FailOver { shard: $s", "shard-removed"]),
     (152, "a node is emptied just before a migration is committed",
@@ -46,7 +40,27 @@ const KVROCKS: &[(u64, &str, Story)] = &[
         &["migration-started", "no migration-done", "$a restarts without", "$b restarts without all its data", "+1000 $c restarts without all its data"]),
     (247, "a former master is marked for a full copy while it is down, and returns with writes of its own",
         &["$a: Killed", "takes over shard * from $a", "no $a is mended", "came back with less data", "no $a is mended", "$a is mended", "only $a has them"]),
-    (336, "an emptied master gets a topology just before it is replaced",
+];
+
+#[rustfmt::skip]
+const SCRIPTED: &[(&str, &[Cue], Story)] = &[
+    ("a master is emptied while a replica gets a full copy",
+        &[Kill(0), Await("takes over"), Mend, Await("Slave at 100"), Within(50), Empty(0)],
+        &["$a applies version *: Slave at 100", "no $a was resynchronised", "+3000 $b restarts without all its data", "+100 $a applies version *: Slave, held"]),
+    ("a target is emptied before its step is confirmed",
+        &[Migrate, Await("migration-started"), Within(400), Restart(0), Empty(1)],
+        &["migration-started", "no migration-done", "$a restarts without all its data", "no migration-done", "lost*the target of migration"]),
+    ("a target is emptied after its source has forgotten the migration",
+        &[Migrate, Await("migration-started"), Within(100), Restart(0), Empty(1)],
+        &["migration-started", "no migration-done", "$a restarts without", "no migration-done", "$b restarts without all its data", "no migration-done", "$a no longer knows of the migration"]),
+    ("a disk is full during a migration, and the target is emptied",
+        &[Migrate, Await("migration-started"), Within(400), Restart(0), FillDisk(0), Empty(1)],
+        &["migration-started", "no migration-done", "$a: DiskFull", "no migration-done", "$b restarts without all its data", "the target of migration"]),
+    ("a full copy is ordered just before the master is replaced",
+        &[Kill(0), Await("takes over"), Mend, Await("Slave at 100"), Within(50), Kill(0)],
+        &["$a applies version *: Slave at 100", "no $a was resynchronised", "$b: Killed", "no $a was resynchronised", "takes over shard * from $b"]),
+    ("an emptied master gets a topology just before it is replaced",
+        &[Empty(0), After(800), Within(150), Sync],
         &["$a restarts without all its data and its topology", "+1000 $a applies version *: Master at 0", "+100 takes over shard * from $a, which", "was resynchronised"]),
 ];
 
@@ -130,6 +144,30 @@ fn rare_orders_of_faults_lose_no_write_of_kvrocks_unreported() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// Each script is played with one seed after another, until it has brought its situation about.
+#[test]
+fn scripted_orders_of_faults_lose_no_write_of_kvrocks_unreported() {
+    let wrong = SCRIPTED.iter().filter_map(|(what, script, story)| {
+        let mut last = vec![];
+        for seed in 0..40 {
+            let driver::Outcome { trace, failure, .. } = play(seed, script);
+            match failure {
+                Some(failure) => {
+                    return Some(format!(
+                        "{}\n{seed}, in which {what}: {failure}",
+                        trace.join("\n")
+                    ));
+                }
+                None if plays(&trace, story) => return None,
+                None => last = trace,
+            }
+        }
+        Some(format!("{}\nno seed plays \"{what}\"", last.join("\n")))
+    });
+    let wrong = Vec::from_iter(wrong);
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
 /// These seeds have failed in situations that they no longer play, and that no story describes.
 #[test]
 fn seeds_that_have_failed_pass() {
@@ -138,7 +176,7 @@ fn seeds_that_have_failed_pass() {
     {
         assert_eq!(redis::run(release, seed, None).failure, None, "{seed}");
     }
-    for seed in [2_262, 4_068, 5_460] {
+    for seed in [111, 165, 187, 336, 616, 2_262, 3_206, 4_068, 5_460] {
         assert_eq!(run_kvrocks(seed).1, None, "{seed}");
     }
 }
@@ -164,5 +202,5 @@ fn a_restart_before_the_first_probe_is_noticed_but_not_counted() {
         &["host4 restarts without all its data", "host4, the master of shard 1, was restarted"]
     ));
     let failure = failure.unwrap();
-    assert!(failure.starts_with("no event counts the loss of 10 writes"), "{failure}");
+    assert!(failure.starts_with("no event counts the loss of 9 writes"), "{failure}");
 }

@@ -91,9 +91,20 @@ impl Driver {
 
     /// Kills a node if it is running, and starts it again at once, possibly with less data on its disk.
     async fn restart(&mut self, cluster: &Cluster, shard: usize, node: &NodeAddr) {
-        let stage = self.stage.clone();
         let cut = [0, 0, 1 + self.below(30), usize::MAX][self.below(4)];
         let keeps_topology = self.below(4) > 0;
+        self.restart_without(cluster, (shard, node), cut, keeps_topology).await;
+    }
+
+    /// Restarts a node without the last `cut` entries of its log.
+    pub(super) async fn restart_without(
+        &mut self,
+        cluster: &Cluster,
+        (shard, node): (usize, &NodeAddr),
+        cut: usize,
+        keeps_topology: bool,
+    ) {
+        let stage = self.stage.clone();
         let what = match cut {
             usize::MAX => "all its data".to_owned(),
             entries => format!("the last {entries} entries of its log"),
@@ -153,7 +164,7 @@ impl Driver {
         self.disturbed.insert(Some(shard), Instant::now());
     }
 
-    fn inflict(&mut self, shard: u64, node: &NodeAddr, fault: Fault) {
+    pub(super) fn inflict(&mut self, shard: u64, node: &NodeAddr, fault: Fault) {
         self.note(format!("{node}: {fault:?}"));
         self.disturb(shard, true);
         self.begin_fault(node, fault);

@@ -18,7 +18,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(15);
 
 /// An operator's request. Shards are named by their index.
 #[derive(Debug)]
-enum Operation {
+pub(super) enum Operation {
     FailOver { shard: usize, force: bool },
     Migrate(SlotRange, MigrationRequest),
     ChangeMigration(u64, JobAction),
@@ -31,12 +31,15 @@ enum Operation {
 }
 
 impl Driver {
-    /// Sends a request to the leader.
     pub(super) fn operate(&mut self) {
+        if let Some(operation) = self.choose(&self.stage.stored()) {
+            self.request(operation);
+        }
+    }
+
+    /// Sends a request to the leader.
+    pub(super) fn request(&self, operation: Operation) {
         let (stage, cluster) = (self.stage.clone(), self.stage.stored());
-        let Some(operation) = self.choose(&cluster) else {
-            return;
-        };
         stage.trace.note(format!("{operation:?}"));
         self.stage.on_leader(async move {
             let answer = timeout(TIME_LIMIT, operation.send(&stage, &cluster)).await;
