@@ -70,6 +70,7 @@ struct LastLoad {
     turn: Arc<tokio::sync::Mutex<()>>,
     found: Option<(Measurement, Purpose)>,
     rests_until: Option<Instant>,
+    is_first_claimed: bool,
 }
 
 impl LastLoads {
@@ -83,11 +84,11 @@ impl LastLoads {
         until.is_some_and(|it| Instant::now() < it)
     }
 
-    /// Whether no measurement of the cluster has begun. It is true once, so that one caller begins the first.
+    /// Whether the cluster's slots have never been measured. It is true once, so that one caller begins the first.
     pub(crate) fn claim_first(&self, cluster_ref: &ClusterRef) -> bool {
         let mut all = self.0.lock();
-        !all.contains_key(cluster_ref)
-            && all.insert(cluster_ref.clone(), LastLoad::default()).is_none()
+        let last = all.entry(cluster_ref.clone()).or_default();
+        last.found.is_none() && !std::mem::replace(&mut last.is_first_claimed, true)
     }
 
     /// Waits until no other measurement of the cluster runs on this member, but not for long.
