@@ -2,7 +2,8 @@
 //! unfinished.
 
 use portolan_engine::{
-    Engine as _, EngineCommands as _, Method, NodeAccess, NodeError, Redis, StepTerms, Transfer,
+    Engine as _, EngineCommands as _, Method, NodeAccess, NodeError, NodeId, Redis, Sent,
+    StepTerms, Transfer,
 };
 use portolan_tests::{
     Flavour, RedisOptions, RedisServer, Resp, eventually, hash_slot, redis_cluster_by_hand,
@@ -27,9 +28,6 @@ impl Pair {
     }
 
     async fn transfer(&self, key: &str) -> Transfer {
-        let end = async |server: &RedisServer| {
-            (server.id().await.parse().unwrap(), NodeAccess::new(server.addr().parse().unwrap()))
-        };
         Transfer::new(
             slot(key).parse().unwrap(),
             end(&self.servers[0]).await,
@@ -39,7 +37,14 @@ impl Pair {
 
     async fn carried(&self, method: Method, transfer: &Transfer) {
         let mover = self.engine.mover(method).unwrap();
-        mover.send(transfer).await.unwrap();
+        let sent = mover.send(transfer).await.unwrap();
+        assert!(
+            matches!(
+                (method, sent),
+                (Method::Atomic, Sent::Begun) | (Method::KeyByKey, Sent::Carried(_))
+            ),
+            "{sent:?}"
+        );
         eventually("the slot is at its target", async || {
             let report = mover.report(transfer).await;
             let has_moved =
@@ -60,6 +65,10 @@ impl Pair {
         client.call(&["SELECT", database]).await;
         client.call(&["GET", key]).await.text()
     }
+}
+
+async fn end(server: &RedisServer) -> (NodeId, NodeAccess) {
+    (server.id().await.parse().unwrap(), NodeAccess::new(server.addr().parse().unwrap()))
 }
 
 fn slot(key: &str) -> String {
@@ -126,5 +135,29 @@ async fn redis_engine_slots_that_were_left_open_are_no_obstacle() {
                 assert_eq!(pair.get(1, "0", key).await, key, "{flavour}");
             }
         }
+    }
+}
+
+/// The stored source may be a replica that is about to take over, or may have lost the slot to a third node. Had the target
+/// taken the slot, the owner would have deleted its keys.
+#[tokio::test]
+async fn redis_engine_an_undo_takes_no_slot_from_another_owner() {
+    let mut servers = vec![];
+    for _ in 0..6 {
+        servers.push(RedisServer::start(RedisOptions::new(Flavour::Redis7)).await);
+    }
+    redis_cluster_by_hand(&servers, 1).await;
+    let pair = Pair { servers, engine: Redis::new("test") };
+    pair.set(0, "0", "{b}key").await;
+    let transfer = pair.transfer("{b}").await;
+    for (source, reason) in [(3, "is not a master yet"), (2, "belongs to")] {
+        let (source_id, source) = end(&pair.servers[source]).await;
+        let transfer = Transfer { source, source_id, ..transfer.clone() };
+        match pair.engine.take_back(&transfer, &transfer.slots.into()).await {
+            Err(NodeError::Refused(why)) => assert!(why.contains(reason), "{why}"),
+            answer => panic!("{answer:?}"),
+        }
+        assert!(pair.get(1, "0", "{b}key").await.starts_with("MOVED"));
+        assert_eq!(pair.get(0, "0", "{b}key").await, "{b}key");
     }
 }

@@ -237,3 +237,13 @@ impl DerefMut for RealStage {
         &mut self.cluster
     }
 }
+
+/// Has a server save its data until its last snapshot has this status, `ok` or `err`.
+pub(crate) async fn save_until(server: &RedisServer, status: &str) {
+    eventually(&format!("the last snapshot is {status}"), async || {
+        server.call(&["BGSAVE"]).await;
+        let found = server.info("rdb_last_bgsave_status").await.unwrap();
+        (found == status).then_some(()).ok_or(found)
+    })
+    .await;
+}

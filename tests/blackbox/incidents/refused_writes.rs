@@ -8,7 +8,7 @@ use nix::sys::signal::{SigSet, Signal};
 use portolan_tests::{Disk, Flavour, RedisOptions, RedisServer, eventually, needs_kvrocks};
 
 use crate::scene::{Scene, brisk};
-use crate::stage::{config_set, kvrocks};
+use crate::stage::{config_set, kvrocks, save_until};
 
 /// RocksDB resumes writes by itself only with much free space.
 const DISK_BYTES: u64 = 256 << 20;
@@ -58,12 +58,7 @@ async fn fail_snapshot(scene: &Scene) {
     let master = &scene.nodes[0];
     let snapshot = master.data().join("blocked.rdb");
     fs::create_dir(snapshot).unwrap();
-    eventually("a snapshot has failed", async || {
-        master.call(&["BGSAVE"]).await;
-        let status = master.info("rdb_last_bgsave_status").await;
-        (status.as_deref() == Some("err")).then_some(()).ok_or("none has")
-    })
-    .await;
+    save_until(master, "err").await;
 }
 
 fn with_snapshots(flavour: Flavour) -> RedisOptions {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_tests::{Flavour, Resp, lacks_redis_8};
 use serde_json::json;
 
-use super::cluster::{SLOTS, with_data};
+use super::cluster::{SLOTS, calls, with_data};
 use crate::scene::Scene;
 
 /// Moves slots under writers, and returns whether the source has sent keys with `MIGRATE`.
@@ -15,7 +15,7 @@ async fn moves_key_by_key(scene: &Scene) -> bool {
     scene.has_served(load).await;
     scene.has_no_open_slot().await;
     assert_eq!(scene.counts().await, [8_192 - 64, 8_192 + 64]);
-    scene.nodes[0].call(&["INFO", "commandstats"]).await.text().contains("cmdstat_migrate:")
+    calls(&scene.nodes[0], "migrate").await > 0
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use portolan_tests::{Flavour, RedisOptions, RedisServer, Reply, Resp, needs_kvro
 use portolan_types::TroubleKind::MigrationFailed;
 use serde_json::json;
 
-use super::cluster::{MIB, SLOTS, VALUE_BYTES, refusals, two_shards, with_data};
+use super::cluster::{MIB, SLOTS, VALUE_BYTES, figure, refusals, two_shards, with_data};
 use crate::remedies::Remedy;
 use crate::scene::Scene;
 use crate::stage::{config_set, key_in, kvrocks, on_servers, put};
@@ -19,14 +19,10 @@ async fn half_full(flavour: Flavour, per_shard: usize) -> Scene {
     scene
 }
 
-async fn used_memory(node: &RedisServer) -> u64 {
-    node.info("used_memory").await.unwrap().parse().unwrap()
-}
-
 /// Limits a node's memory so that half of [`SLOTS`] would fill it.
 async fn leave_little_room(node: &RedisServer, policy: &str) {
     config_set(node, "maxmemory-policy", policy).await;
-    config_set(node, "maxmemory", &(used_memory(node).await + 4 * MIB).to_string()).await;
+    config_set(node, "maxmemory", &(figure(node, "used_memory").await + 4 * MIB).to_string()).await;
 }
 
 #[track_caller]
@@ -97,7 +93,7 @@ on_servers!(a_migration_stops_at_a_slot_boundary_when_clients_fill_its_target: r
 async fn a_migration_stops_at_a_slot_boundary_when_clients_fill_its_target(flavour: Flavour) {
     let mut scene = half_full(flavour, 1).await;
     // The whole migration would leave the target 80 % full.
-    let limit = (used_memory(&scene.nodes[1]).await + 8 * MIB) * 100 / 80;
+    let limit = (figure(&scene.nodes[1], "used_memory").await + 8 * MIB) * 100 / 80;
     config_set(&scene.nodes[1], "maxmemory-policy", "allkeys-lru").await;
     config_set(&scene.nodes[1], "maxmemory", &limit.to_string()).await;
     let request = json!({"target": 1, "slot": SLOTS, "max_bytes_per_s": MIB / 2});
@@ -168,14 +164,18 @@ async fn many_small_keys_count_with_their_overhead(flavour: Flavour) {
     let scene = two_shards(&RedisOptions::new(flavour), 1).await;
     let (source, target) = (&scene.nodes[0], &scene.nodes[1]);
     scene.serves().await;
-    let empty = used_memory(source).await;
+    let empty = figure(source, "used_memory").await;
     let script = "for n = 1, 200000 do redis.call('SET', '{b}' .. n, n, 'EX', 3600) end";
     assert_eq!(source.call(&["EVAL", script, "1", "{b}"]).await, Resp::Nil);
     // The keys alone would take nine tenths of the limit, and their values far less.
-    let needed = used_memory(source).await - empty;
+    let needed = figure(source, "used_memory").await - empty;
     config_set(target, "maxmemory-policy", "allkeys-lru").await;
-    config_set(target, "maxmemory", &(used_memory(target).await + needed * 9 / 10).to_string())
-        .await;
+    config_set(
+        target,
+        "maxmemory",
+        &(figure(target, "used_memory").await + needed * 9 / 10).to_string(),
+    )
+    .await;
     scene.set(json!({LIMIT: 100})).await;
     assert_does_not_fit(&scene.ask_to_migrate(json!({"target": 1, "slot": "3300"})).await);
 
@@ -200,7 +200,7 @@ async fn a_hash_with_a_few_big_fields_has_its_real_size(flavour: Flavour) {
 on_servers!(balancing_by_memory_relieves_the_shard_with_the_lower_limit: redis_7);
 async fn balancing_by_memory_relieves_the_shard_with_the_lower_limit(flavour: Flavour) {
     let mut scene = half_full(flavour, 1).await;
-    let used = used_memory(&scene.nodes[0]).await;
+    let used = figure(&scene.nodes[0], "used_memory").await;
     for (node, limit) in scene.nodes.iter().zip([used - MIB / 2, 4 * used]) {
         config_set(node, "maxmemory", &limit.to_string()).await;
     }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::cluster::{MIB, SLOTS, two_shards, with_data};
 use crate::scene::Scene;
-use crate::stage::{CLUSTER, config_set, on_servers};
+use crate::stage::{CLUSTER, config_set, on_servers, save_until};
 
 const SETTING: &str = "min-replicas-to-write";
 
@@ -130,17 +130,9 @@ async fn no_slot_moves_to_a_target_whose_snapshot_has_failed(flavour: Flavour) {
     let mut scene = two_shards(&options, 1).await;
     scene.fill(0..=63, 32).await;
     let target = &scene.nodes[1];
-    let saves = async |status: &str| {
-        eventually(&format!("the last snapshot is {status}"), async || {
-            target.call(&["BGSAVE"]).await;
-            let found = target.info("rdb_last_bgsave_status").await.unwrap();
-            (found == status).then_some(()).ok_or(found)
-        })
-        .await;
-    };
     let snapshot = target.data().join("blocked.rdb");
     std::fs::create_dir(&snapshot).unwrap();
-    saves("err").await;
+    save_until(target, "err").await;
     let id = scene.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
     let job = scene
         .job_has("a reason", id, |job| job["reason"].to_string().contains("refuses writes"))
@@ -148,7 +140,7 @@ async fn no_slot_moves_to_a_target_whose_snapshot_has_failed(flavour: Flavour) {
     assert_eq!((&job["state"], target.keys().await.len()), (&json!("queued"), 0));
 
     std::fs::remove_dir(snapshot).unwrap();
-    saves("ok").await;
+    save_until(target, "ok").await;
     scene.job_ends(id, "done").await;
     scene.has_lost_nothing().await;
 }

@@ -533,6 +533,7 @@ node-not-key-client-certificate = 私钥与客户端证书不匹配
 node-not-know-remove-rename-command = 不支持命令 { $unknown }：请移除 `rename-command`
 node-not-know-yet = { $addr } 还不知道节点 { $other }
 node-not-kvrocks = 不是 Kvrocks：其 INFO 中没有 kvrocks_version
+node-not-master-yet = { $addr } 还不是主节点
 node-not-show-settings = 不显示其配置
 node-not-show-settings-replica = 不提供其配置：主从集群需要 CONFIG 命令，以及 Redis 6.2 或更高版本
 node-not-slot-range = { $name } 不是槽位范围：单个槽位（0 到 16383）写作 "5"，范围从小到大写作 "5-9"

@@ -10,7 +10,7 @@ use crate::data_mark::DataMark;
 use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
-use crate::migration::{Method, Mover, Transfer};
+use crate::migration::{Carried, Method, Mover, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet};
@@ -136,8 +136,8 @@ pub trait EngineCommands: Engine {
     }
 
     /// Brings the keys of slots that were half moved key by key back to their source, for a short time. Meanwhile the
-    /// target owns such a slot. Fails with [`NodeError::Unsupported`] where that is not safe.
-    async fn take_back(&self, _: &Transfer, _slots: &SlotSet) -> Result<(), NodeError> {
+    /// target owns such a slot. Only conflicts are counted. Fails with [`NodeError::Unsupported`] where that is not safe.
+    async fn take_back(&self, _: &Transfer, _slots: &SlotSet) -> Result<Carried, NodeError> {
         Err(NodeError::no_migrations())
     }
 

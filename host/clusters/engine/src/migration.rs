@@ -148,6 +148,13 @@ pub struct Claim {
     pub open: SlotSet,
 }
 
+impl Claim {
+    /// The slots that only one of the two ends gives to the target.
+    pub fn disputed(&self, other: &Self) -> SlotSet {
+        self.moved.union(&other.moved).without(&self.moved.common(&other.moved))
+    }
+}
+
 /// The state of a migration that the servers carry out themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationState {

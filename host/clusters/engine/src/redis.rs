@@ -55,7 +55,7 @@ use crate::info::{field, without_cluster_mode};
 use crate::key_comparison::{self, KeyComparison};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
-use crate::migration::{Choice, Method, Mover, StepTerms, Transfer};
+use crate::migration::{Carried, Choice, Method, Mover, StepTerms, Transfer};
 use crate::names::NodeAddr;
 use crate::names::NodeId;
 use crate::node::{
@@ -382,7 +382,7 @@ impl EngineCommands for Redis {
         }
     }
 
-    async fn take_back(&self, transfer: &Transfer, slots: &SlotSet) -> Result<(), NodeError> {
+    async fn take_back(&self, transfer: &Transfer, slots: &SlotSet) -> Result<Carried, NodeError> {
         self.undo(transfer, slots).await
     }
 

@@ -17,12 +17,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use portolan_types::{Message, message};
 use redis::Cmd;
 use tokio::time::Instant;
 
 use self::group::{Slot, take_group, width_for};
 use self::stages::Stages;
+use super::migrate::foreign_slot;
 use super::topology::resolve;
 use super::{Redis, databases};
 use crate::migration::{Carried, Mover, Report, Sent, Transfer};
@@ -140,13 +140,7 @@ impl Redis {
                 if !counted.is_empty() {
                     break;
                 }
-                return Err(NodeError::Refused(message!(
-                    "node-slot-belongs-source-sees",
-                    "slot {slot} belongs to {owner}, as the source sees it",
-                    owner = source
-                        .owner(slot)
-                        .map_or(message!("access-nobody", "nobody"), Message::verbatim)
-                )));
+                return Err(foreign_slot(slot, &source));
             }
             let at_target = target.owner(slot) == Some(&transfer.target_id);
             let keys = if at_source { keys } else { 0 };

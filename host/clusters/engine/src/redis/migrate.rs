@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use portolan_types::message;
+use portolan_types::{Message, message};
 use redis::Value;
 
 use super::view::GossipView;
 use super::{Redis, databases};
 use crate::migration::{Choice, Claim, Method, RedisEnds, Report, StepTerms, Transfer};
 use crate::node::NodeError;
+use crate::topology::Role;
 
 /// The settings that decide how collections are encoded, such as `hash-max-listpack-entries`.
 const ENCODINGS: [&str; 6] =
@@ -64,11 +65,7 @@ impl Redis {
 
     /// Which slots of a transfer each end gives to the target, and which it has open.
     pub(super) async fn claims(&self, transfer: &Transfer) -> Report {
-        let claim = |view: GossipView| {
-            let slots = transfer.slots.into();
-            let moved = view.get(&transfer.target_id).map(|it| it.slots.common(&slots));
-            Claim { moved: moved.unwrap_or_default(), open: view.open().common(&slots) }
-        };
+        let claim = |view| claim(&view, transfer);
         let (source, target) = tokio::join!(
             self.view_of(&transfer.source, &transfer.source_id),
             self.view_of(&transfer.target, &transfer.target_id)
@@ -104,7 +101,8 @@ impl Redis {
         Ok(())
     }
 
-    /// Reads `CLUSTER NODES` at a transfer's source and target. Fails unless each of them knows the other.
+    /// Reads `CLUSTER NODES` at a transfer's source and target. Fails unless both are masters and know each other. A
+    /// replica that is about to take over lists no slots of its own, as if it had given them all away.
     pub(super) async fn both_views(
         &self,
         transfer: &Transfer,
@@ -116,6 +114,12 @@ impl Redis {
             (&source, &transfer.target_id, &transfer.source.addr),
             (&target, &transfer.source_id, &transfer.target.addr),
         ] {
+            if view.me().role != Role::Master {
+                return Err(NodeError::Refused(message!(
+                    "node-not-master-yet",
+                    "{addr} is not a master yet"
+                )));
+            }
             if view.get(other).is_none() {
                 return Err(NodeError::Refused(message!(
                     "node-not-know-yet",
@@ -125,6 +129,22 @@ impl Redis {
         }
         Ok((source, target))
     }
+}
+
+/// What a node's view says about the slots of a transfer.
+pub(super) fn claim(view: &GossipView, transfer: &Transfer) -> Claim {
+    let slots = transfer.slots.into();
+    let moved = view.get(&transfer.target_id).map(|it| it.slots.common(&slots));
+    Claim { moved: moved.unwrap_or_default(), open: view.open().common(&slots) }
+}
+
+/// The error for a slot that belongs to neither end of a transfer.
+pub(super) fn foreign_slot(slot: u16, source: &GossipView) -> NodeError {
+    NodeError::Refused(message!(
+        "node-slot-belongs-source-sees",
+        "slot {slot} belongs to {owner}, as the source sees it",
+        owner = source.owner(slot).map_or(message!("access-nobody", "nobody"), Message::verbatim)
+    ))
 }
 
 /// The lower of the hard and the soft limit for replicas in a value of `client-output-buffer-limit`.

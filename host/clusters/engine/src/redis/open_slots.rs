@@ -12,6 +12,7 @@ use redis::{Cmd, Pipeline, Value};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::key_by_key::MOST_OPEN;
+use super::migrate::claim;
 use super::promote::PING;
 use super::view::GossipView;
 use super::{Redis, databases};
@@ -174,8 +175,9 @@ impl Redis {
             // Redis 8 hides the keys of a slot that it neither owns nor imports, so each slot that may be open gets a mark.
             let rest = source.me().slots.common(&transfer.slots.into()).without(&target.me().slots);
             let mark = |slot| set_slot(slot, "IMPORTING", &transfer.source_id);
-            for slot in rest.iter().take(MOST_OPEN) {
-                self.slot_links.run(&transfer.target, [mark(slot)]).await?;
+            let marks = Vec::from_iter(rest.iter().take(MOST_OPEN).map(mark));
+            if !marks.is_empty() {
+                self.slot_links.run(&transfer.target, marks).await?;
             }
             target = self.view(&transfer.target).await?;
         }
@@ -291,10 +293,8 @@ impl Redis {
     pub(super) async fn close_untouched(&self, transfer: &Transfer) -> Result<SlotSet, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
         let (kept, taken) = (&source.me().slots, &target.me().slots);
-        let given = source.get(&transfer.target_id).map(|it| it.slots.clone()).unwrap_or_default();
-        let disputed = taken.union(&given).without(&taken.common(&given));
-        let mut rest =
-            source.open().union(&target.open()).union(&disputed).common(&transfer.slots.into());
+        let (ours, theirs) = (claim(&source, transfer), claim(&target, transfer));
+        let mut rest = ours.open.union(&theirs.open).union(&ours.disputed(&theirs));
         for slot in rest.common(kept).without(taken).iter().filter_map(SlotRange::single) {
             if self.has_keys_in(&transfer.target, slot).await? {
                 continue;

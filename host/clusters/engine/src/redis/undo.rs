@@ -11,13 +11,14 @@ use redis::{Pipeline, Value};
 use tokio::time::Instant;
 
 use super::key_by_key::SLICE;
+use super::migrate::foreign_slot;
 use super::open_slots::set_slot;
 use super::view::GossipView;
 use super::{Redis, databases};
 use crate::capacity::Capacity;
 use crate::keyslot::key_in;
 use crate::link::command;
-use crate::migration::Transfer;
+use crate::migration::{Carried, Transfer};
 use crate::node::{NodeAccess, NodeError};
 use crate::release::Release;
 use crate::slots::{SlotRange, SlotSet};
@@ -28,34 +29,46 @@ const PAUSE_MS: &str = "1000";
 impl Redis {
     /// Implements [`EngineCommands::take_back`](crate::EngineCommands::take_back). It takes one slot at a time, so that
     /// the source keeps its other slots.
-    pub(super) async fn undo(&self, transfer: &Transfer, slots: &SlotSet) -> Result<(), NodeError> {
-        let deadline = Instant::now() + SLICE;
+    pub(super) async fn undo(
+        &self,
+        transfer: &Transfer,
+        slots: &SlotSet,
+    ) -> Result<Carried, NodeError> {
+        let (deadline, mut carried) = (Instant::now() + SLICE, Carried::default());
         for slot in slots.iter().filter_map(SlotRange::single) {
             let transfer = Transfer { slots: slot, has_lost_marks: false, ..transfer.clone() };
-            while !self.undo_further(&transfer).await? {
-                if Instant::now() > deadline {
-                    return Ok(());
+            while let Some(conflicts) = self.undo_further(&transfer).await? {
+                carried.conflicts = conflicts;
+                // Conflicts are returned at once, so that a later failure cannot hide them.
+                if conflicts > 0 || Instant::now() > deadline {
+                    return Ok(carried);
                 }
             }
         }
-        Ok(())
+        Ok(carried)
     }
 
-    /// Takes the next action for the one slot of a transfer. Returns whether the slot is back.
-    async fn undo_further(&self, transfer: &Transfer) -> Result<bool, NodeError> {
+    /// Takes the next action for the one slot of a transfer. Returns how many conflicts that has found, and `None` once
+    /// the slot is back.
+    async fn undo_further(&self, transfer: &Transfer) -> Result<Option<u64>, NodeError> {
         let Transfer { slots: slot, source_id, target_id, .. } = transfer;
         let (source, target) = self.both_views(transfer).await?;
         let owns = |view: &GossipView| view.me().slots.contains(*slot);
         let is_split = source.open().contains(*slot)
             || target.me().importing.contains(*slot)
             || self.has_keys_in(&transfer.target, *slot).await?;
+        let owner = source.owner(slot.first());
         match (owns(&source), owns(&target)) {
-            (true, _) if is_split => self.let_go(transfer, &source).await?,
-            (true, false) if !target.open().contains(*slot) => return Ok(true),
+            (true, _) if is_split => return self.let_go(transfer, &source).await.map(Some),
+            (true, false) if !target.open().contains(*slot) => return Ok(None),
             (true, _) => {
                 let stable = command(&["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]);
                 let give = set_slot(slot.first(), "NODE", source_id);
                 self.slot_links.run(&transfer.target, [give, stable]).await?;
+            }
+            // A third node would delete its keys if the target took the slot.
+            (false, false) if owner.is_some() && owner == target.owner(slot.first()) => {
+                return Err(foreign_slot(slot.first(), &source));
             }
             (false, false) => self.take_over_slot(transfer).await?,
             // The source's claim has to outrank the target's, so the source must have heard the target's epoch.
@@ -71,15 +84,18 @@ impl Redis {
                     (target_id.clone(), transfer.target.clone()),
                     (source_id.clone(), transfer.source.clone()),
                 );
-                self.reopen_slots(&back).await?;
-                self.key_by_key(&back, &(*slot).into()).await?;
+                match self.reopen_slots(&back).await? {
+                    0 => self.key_by_key(&back, &(*slot).into()).await?,
+                    conflicts => return Ok(Some(conflicts)),
+                };
             }
         }
-        Ok(false)
+        Ok(Some(0))
     }
 
-    /// Makes the target the owner of a slot, which the source then imports.
-    async fn let_go(&self, transfer: &Transfer, source: &GossipView) -> Result<(), NodeError> {
+    /// Makes the target the owner of a slot, which the source then imports. If it finds conflicts first, it only returns
+    /// their number.
+    async fn let_go(&self, transfer: &Transfer, source: &GossipView) -> Result<u64, NodeError> {
         let (ours, theirs) = tokio::try_join!(
             self.ask::<String>(&transfer.source, &["INFO"]),
             self.ask::<String>(&transfer.target, &["INFO"])
@@ -87,9 +103,11 @@ impl Redis {
         if let Some(reason) = obstacle(source, [&ours, &theirs]) {
             return Err(NodeError::Unsupported(reason));
         }
+        let (slot, conflicts) = (transfer.slots.first(), self.reopen_slots(transfer).await?);
+        if conflicts > 0 {
+            return Ok(conflicts);
+        }
         // A target that refuses to delete a key could not send its keys either.
-        let slot = transfer.slots.first();
-        self.reopen_slots(transfer).await?;
         self.delete_imported(&transfer.target, &[key_in(slot).into_bytes()]).await?;
         self.drop_stale_copies(transfer).await?;
         let mut release = Pipeline::new();
@@ -100,7 +118,7 @@ impl Redis {
         }
         self.slot_links.ask_all::<Value>(&transfer.source, &release).await?;
         // Each end sends clients to the other until the target has taken over, so that follows at once.
-        self.take_over_slot(transfer).await
+        self.take_over_slot(transfer).await.map(|()| 0)
     }
 
     /// A full target refuses transactions, so the commands share a request. Only an importing node raises its epoch when

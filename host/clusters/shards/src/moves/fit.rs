@@ -1,9 +1,12 @@
 //! Whether keys fit at a shard: the fill that a move would leave at its master and at each replica.
 
-use portolan_engine::{Capacity, Choice, Eviction, Limit, LimitKind, NodeAddr};
+use portolan_engine::{Capacity, Choice, Eviction, Limit, LimitKind, Method, NodeAddr};
 use portolan_types::{Message, byte_size, message};
 
 use super::Amount;
+
+/// So few keys are measured in any case, because that costs next to nothing and makes the figures exact.
+const FEW_KEYS: u64 = 20_000;
 
 /// The nodes of one shard that have answered, with what they hold. The master comes first.
 #[derive(Debug, Clone, Default)]
@@ -60,8 +63,20 @@ impl ShardFill {
         limits.map(room).min()
     }
 
-    /// Whether all of a source's keys would fit, so that no single key has to be measured.
-    pub(crate) fn surely_takes(&self, source: &Capacity, choice: &Choice, rule: FillRule) -> bool {
+    /// Whether the sizes of a source's keys decide nothing: all of them would fit, and none can stall a master.
+    pub(crate) fn needs_no_sizes(
+        &self,
+        source: &Capacity,
+        choice: &Choice,
+        rule: FillRule,
+    ) -> bool {
+        choice.method != Method::KeyByKey
+            && !choice.sends_commands
+            && source.keys > FEW_KEYS
+            && self.surely_takes(source, choice, rule)
+    }
+
+    fn surely_takes(&self, source: &Capacity, choice: &Choice, rule: FillRule) -> bool {
         let all = Amount { slots: 0, keys: source.keys, bytes: source.data_bytes };
         self.room(rule).is_none_or(|room| choice.encodes_alike && all.footprint() <= room / 2)
     }

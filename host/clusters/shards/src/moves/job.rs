@@ -219,8 +219,7 @@ impl Job {
 
     /// Whether a half-moved slot can be neither finished nor undone at present.
     pub(crate) fn is_stuck(&self) -> bool {
-        self.phase.is_in_transit()
-            && self.reason.as_ref().is_some_and(|it| it.id() == Some("cluster-slots-are-stuck"))
+        matches!(&self.phase, Phase::Stopping(step) | Phase::Undoing(step) if step.is_stuck)
     }
 
     pub(crate) fn step(&self) -> Option<&Step> {

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{Choice, Contents, Depth, Method, NodeError, Role, SlotRange, StepTerms};
+use portolan_engine::{Choice, Contents, Depth, NodeError, Role, SlotRange, StepTerms};
 use portolan_types::{Joined as _, Message, message};
 use tokio::time::Instant;
 
-use super::mover::FEW_KEYS;
 use crate::model::{Cluster, Node};
 use crate::moves::{Amount, FillRule, Incoming, JobState, Migrations, ShardFill};
 use crate::nodes::Nodes;
@@ -113,11 +112,9 @@ impl Nodes {
             (self.engine(cluster), self.transfer(cluster, slots, source, target).ok()?);
         let choice =
             self.in_time(cluster, engine.choose(&transfer, cluster.step_terms(to))).await.ok()?;
-        let needs_no_sizes = choice.method != Method::KeyByKey
-            && !choice.sends_commands
-            && bookings.shards[from].master().is_some_and(|it| {
-                it.keys > FEW_KEYS && bookings.shards[to].surely_takes(it, &choice, bookings.rule)
-            });
+        let needs_no_sizes = bookings.shards[from]
+            .master()
+            .is_some_and(|it| bookings.shards[to].needs_no_sizes(it, &choice, bookings.rule));
         let depth = match (needs_no_sizes, cluster.uses_gossip()) {
             (true, true) => Depth::COUNT_ALL,
             (true, false) => Depth::Until(Instant::now()),

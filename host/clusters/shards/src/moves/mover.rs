@@ -42,7 +42,6 @@ use tokio_util::sync::CancellationToken;
 use self::decide::{Decision, Look, decide};
 use self::memory::Memory;
 use self::observation::{Observation, Reply};
-pub(super) use self::pace::FEW_KEYS;
 use self::turns::Turns;
 use super::{Job, Migrations, Phase};
 use crate::error::ShardsError;

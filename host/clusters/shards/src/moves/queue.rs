@@ -168,6 +168,17 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_migration_keeps_its_slots_and_its_target() {
+        let mut queue = Migrations::default();
+        queue.add(range("0-9"), 1, false);
+        queue.jobs[0].enter(JobState::Failed);
+        assert!(queue.about(range("0-5")).is_some(), "it may be resumed");
+        assert!(queue.towards(1).is_some() && queue.towards(2).is_none());
+        queue.jobs[0].enter(JobState::Cancelled);
+        assert!(queue.about(range("0-5")).is_none() && queue.towards(1).is_none());
+    }
+
+    #[test]
     fn the_end_of_a_migration_is_estimated_from_its_rate() {
         let mut queue = Migrations::default();
         let id = queue.add(range("0-99"), 1, false);

@@ -99,6 +99,9 @@ pub(crate) struct Step {
     /// The slots that are being undone. The target may own one of them without having its keys.
     #[serde(default, skip_serializing_if = "SlotSet::is_empty")]
     pub(crate) returning: SlotSet,
+    /// Whether a half-moved slot could be neither finished nor undone, and no key has moved since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_stuck: bool,
     /// Whether a Kvrocks end remembered an earlier migration of these slots, so that its "success" proves nothing.
     #[serde(skip)]
     pub(crate) was_there: bool,
@@ -123,6 +126,7 @@ impl Step {
             method: None,
             target: None,
             returning: SlotSet::default(),
+            is_stuck: false,
             was_there: false,
             receiver: None,
             unconfirmed: None,

@@ -500,7 +500,7 @@ impl Door<'_> {
         self,
         transfer: &Transfer,
         slots: &SlotSet,
-    ) -> Result<(), NodeError> {
+    ) -> Result<Carried, NodeError> {
         self.commands()?.take_back(&self.admit_both(transfer, Warrant::Undo).await?, slots).await
     }
 

@@ -1,12 +1,12 @@
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use portolan_store::{Consistency, Space, Txn};
 
 use crate::testing::options;
-use crate::{Member, Options, Versions};
+use crate::{Feature, Member, Options, Versions};
 
 async fn start_awaiting_a_check(data: &Path) -> Member {
     Member::start(Options { awaits_level_check: true, ..options(data) }).await.unwrap()
@@ -62,17 +62,17 @@ async fn a_check_holds_the_level_of_the_previous_release_and_no_lower_one() {
     member.txn(Txn::new().put(Space::User, "new", "v")).await.unwrap();
     assert_eq!(member.feature_level().level, this.oldest_level());
 
-    let (objects, checks) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU32::new(0)));
-    let (asked, counted) = (Arc::clone(&objects), Arc::clone(&checks));
+    let objects = Arc::new(AtomicBool::new(true));
+    let asked = Arc::clone(&objects);
     member.check_before_raising_level(move || {
-        counted.fetch_add(1, Ordering::Relaxed);
         std::future::ready(asked.load(Ordering::Relaxed).then(|| "a plugin is old".into()))
     });
-    // The second check shows that the answer to the first has had its effect.
-    until(|| checks.load(Ordering::Relaxed) >= 2).await;
+    let objection = || member.why_without(Feature::UndoableSteps);
+    until(|| objection().is_some_and(|it| it == "a plugin is old")).await;
     assert_eq!(member.feature_level().level, this.oldest_level());
 
     objects.store(false, Ordering::Relaxed);
     until(|| member.feature_level().level == this.features).await;
+    assert_eq!(objection(), None);
     member.lifecycle().shutdown().await.unwrap();
 }

@@ -1,6 +1,6 @@
 //! Sends the command of a decision to the servers.
 
-use portolan_engine::{Carried, Choice, Contents, Depth, Method, NodeError, Role, Sent, Transfer};
+use portolan_engine::{Choice, Contents, Depth, Method, NodeError, Role, Sent, Transfer};
 use portolan_types::ToMessage as _;
 
 use super::Mover;
@@ -42,9 +42,7 @@ impl Mover<'_> {
                     .await
                     .map(Reply::Sent),
                 Command::CallOff(method) => door.call_off(method, transfer).await.map(carried),
-                Command::TakeBack(slots) => {
-                    door.take_back(transfer, &slots).await.map(|()| carried(Carried::default()))
-                }
+                Command::TakeBack(slots) => door.take_back(transfer, &slots).await.map(carried),
                 Command::KeepSentKeys => Ok(Reply::Kept(door.keep_sent_keys(transfer).await)),
             }
         };

@@ -1,8 +1,8 @@
 //! What one look at a migration has found, and the commands that follow from it.
 
 use portolan_engine::{
-    Capacity, Choice, Contents, Depth, Emptied, Method, NodeError, NodeId, Report, Sent, SlotRange,
-    SlotSet,
+    Capacity, Choice, Contents, Depth, Emptied, Method, NodeError, NodeId, Report, Role, Sent,
+    SlotRange, SlotSet,
 };
 use portolan_types::{Message, message};
 
@@ -64,6 +64,13 @@ pub(super) struct End {
     pub(super) unchecked: Option<Message>,
     /// Only for Kvrocks: whether its process has exited, so that it remembers no migration.
     pub(super) has_ended: bool,
+}
+
+impl End {
+    /// Whether it answers as a replica. A failover is stored before the successor is promoted.
+    pub(super) fn is_replica(&self) -> bool {
+        self.probe.as_ref().is_ok_and(|it| it.role == Role::Slave)
+    }
 }
 
 /// Before a step.

@@ -127,6 +127,7 @@ fn unready(cluster: &Cluster, index: usize, master: &Node, end: &End) -> Option<
         _ if shard.handover.is_some() || shard.is_switching && cluster.uses_gossip() => {
             Some(changing_master(index))
         }
+        _ if end.is_replica() => Some(changing_master(index)),
         Err(error) => Some(message!("{addr} {error}")),
         Ok(probe) if probe.is_cluster_down && cluster.uses_gossip() => {
             Some(message!("cluster-master-answers-clusterdown", "{addr} answers CLUSTERDOWN"))

@@ -24,8 +24,6 @@ const MOST_GROWTH: f64 = 8.0;
 const WARY_GROWTH: f64 = 1.25;
 /// How often the atomic migration of a step may fail before that step moves key by key.
 const ATOMIC_ATTEMPTS: u32 = 3;
-/// So few keys are measured in any case, because that costs next to nothing and makes the figures exact.
-pub(crate) const FEW_KEYS: u64 = 20_000;
 
 /// How the last step has gone.
 #[derive(Debug, Clone, Default)]
@@ -100,9 +98,8 @@ impl Pace {
         let (keys, bytes) = (keys.max(1), bytes.min(most_bytes).min(rated).max(1));
         let needs_no_sizes = facts.choice.method == Method::Atomic
             && job.terms.max_bytes_per_s.is_none()
-            && source.keys > FEW_KEYS
             && source.data_bytes <= unconfirmed
-            && facts.target.surely_takes(&source, &facts.choice, rule);
+            && facts.target.needs_no_sizes(&source, &facts.choice, rule);
         let depth =
             if needs_no_sizes { Depth::Count { keys, bytes } } else { Depth::Step { keys, bytes } };
         Bounds { depth, most_bytes }
@@ -199,6 +196,23 @@ mod tests {
             &Cause::Deadline,
         );
         assert_eq!(next(&pace, &facts(Method::Kvrocks, None), None), (2, true));
+    }
+
+    #[test]
+    fn the_first_step_has_bounds_and_a_rate_limit_allows_half_a_second() {
+        let first = |keys, data_bytes, rate| {
+            let mut facts = facts(Method::KeyByKey, None);
+            facts.source.0[0].1 = Capacity { keys, data_bytes, ..Capacity::default() };
+            let mut job = Job::new(0, "0-9999".parse().unwrap(), 1, false);
+            job.terms.max_bytes_per_s = rate;
+            match Pace::default().bounds(&job, &facts, RULE, None).depth {
+                Depth::Step { keys, bytes } => (keys, bytes),
+                _ => panic!("key by key, a step is measured"),
+            }
+        };
+        assert_eq!(first(10, 100, None), (1_000, MIB));
+        assert_eq!(first(100_000_000, 50_000 * MIB, None), (50_000, 64 * MIB));
+        assert_eq!(first(100_000_000, 50_000 * MIB, Some(4 * MIB)).1, 2 * MIB);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use portolan_types::{Message, message};
 
 use super::memory::Memory;
 use super::observation::{Holder, Route, Transit};
-use super::outset::untrusted;
+use super::outset::{changing_master, untrusted};
 use crate::model::Cluster;
 use crate::moves::{Job, Phase, Step};
 
@@ -96,7 +96,7 @@ impl Reading<'_> {
         let silent = Claim { moved: source.moved.clone(), open: SlotSet::default() };
         let target = seen.report.target.as_ref().unwrap_or(&silent);
         let agreed = source.moved.common(&target.moved).without(&step.returning);
-        let disputed = source.moved.union(&target.moved).without(&agreed);
+        let disputed = source.disputed(target).union(&source.moved.common(&step.returning));
         let stored = &cluster.shards[route.to].slots;
         found.open = source.open.union(&target.open);
         if method == Method::KeyByKey || !step.returning.is_empty() {
@@ -108,6 +108,9 @@ impl Reading<'_> {
         let is_heard = self.memory.stop.as_ref().is_some_and(|it| it.is_heard);
         let is_sending = matches!(self.job.phase, Phase::Asked(_) | Phase::Sending(_));
         found.activity = match (task.map(|it| (it.state, it)), &seen.report.target) {
+            // Slots still arrive from a replica, because a master that gives its last slot away becomes one.
+            _ if seen.source.is_replica() => Activity::Unknown(changing_master(route.from)),
+            _ if seen.target.is_replica() => Activity::Unknown(changing_master(route.to)),
             (Some((MigrationState::Running, task)), _) => Activity::Running(task.reason.clone()),
             (Some((MigrationState::Retrying, _)), _) => Activity::Failing(failure(route, task)),
             (_, Err(error)) => Activity::TargetSilent(at_target(route, error)),

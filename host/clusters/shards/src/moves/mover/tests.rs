@@ -17,10 +17,10 @@ use super::observation::{
 use crate::model::samples::cluster;
 use crate::model::{Cluster, Node};
 use crate::moves::{
-    FillRule, Job, JobState, Migrations, Phase, ShardFill, Step, Unconfirmed, Wish,
+    Amount, FillRule, Job, JobState, Migrations, Phase, ShardFill, Step, Unconfirmed, Wish,
 };
 
-const NOW_MS: u64 = 100_000;
+const NOW_MS: u64 = 1_000_000;
 const WISHES: [Wish; 3] = [Wish::Run, Wish::Pause, Wish::Cancel];
 const KEYS: u64 = 20;
 /// The phases in which the two ends are asked about a step.
@@ -297,6 +297,57 @@ fn no_redis_slot_is_left_open_and_none_changes_its_owner_without_proof() {
 }
 
 #[test]
+fn no_command_goes_to_a_successor_that_has_not_taken_over() {
+    let mut stage = Stage::new(EngineKind::Redis);
+    let replies = [None, Some(Reply::Failed(refusal()))];
+    for (source, target, is_source) in iproduct!(claims(), claims(), [true, false]) {
+        let report = Report { source, target, task: None, import: None };
+        let mut transit = stage.transit(report, Copies::Confirmed, Ok(Emptied::default()));
+        let end = if is_source { &mut transit.source } else { &mut transit.target };
+        let Ok(probe) = &mut end.probe else { continue };
+        probe.role = Role::Slave;
+        let seen = Observation::Transit(Box::new(transit));
+        for (phase, wish, reply) in iproduct!(WATCHED, WISHES, &replies) {
+            let job = stage.job(phase(stage.step(Some(Method::KeyByKey))), wish);
+            let next = stage.decide(&job, &seen, reply.as_ref(), &Memory::default());
+            assert!(next.command.is_none() && next.job.attempts == 0, "{job:?}\n{next:?}");
+        }
+    }
+}
+
+#[test]
+fn keys_are_counted_once_whether_or_not_the_engine_has_counted_them() {
+    let mut stage = Stage::new(EngineKind::Redis);
+    let arrived = Ok(Claim { moved: slots("0-1").into(), open: SlotSet::default() });
+    let report = Report { source: arrived.clone(), target: arrived, task: None, import: None };
+    let seen = stage.transit(report, Copies::Confirmed, Ok(Emptied::default()));
+    let seen = Observation::Transit(Box::new(seen));
+    let size = Amount { slots: 2, keys: KEYS, bytes: 1_000 };
+    let job =
+        stage.job(Phase::Sending(Step { size, ..stage.step(Some(Method::KeyByKey)) }), Wish::Run);
+    for (keys, counted) in [(0, KEYS), (7, KEYS), (KEYS, KEYS), (KEYS + 3, KEYS + 3)] {
+        let reply = Reply::Sent(Sent::Carried(Carried { keys, conflicts: 0 }));
+        let next = stage.decide(&job, &seen, Some(&reply), &Memory::default());
+        assert_eq!((next.job.keys_moved, next.job.bytes_moved), (Some(counted), 1_000));
+    }
+}
+
+#[test]
+fn a_slow_step_names_the_setting_to_raise() {
+    let mut stage = Stage::new(EngineKind::Kvrocks);
+    let (claim, task) = (Ok(Claim::default()), tasks(&stage)[1].clone());
+    let report = Report { source: claim.clone(), target: claim, task, import: None };
+    let seen = stage.transit(report, Copies::Confirmed, Ok(Emptied::default()));
+    let seen = Observation::Transit(Box::new(seen));
+    let reasons = [5_000, NOW_MS].map(|age_ms| {
+        let step = Step { started_at_ms: NOW_MS - age_ms, ..stage.step(Some(Method::Kvrocks)) };
+        let job = stage.job(Phase::Sending(step), Wish::Run);
+        stage.decide(&job, &seen, None, &Memory::default()).job.reason
+    });
+    assert!(matches!(&reasons, [None, Some(it)] if it.contains("raise that")), "{reasons:?}");
+}
+
+#[test]
 fn a_kvrocks_source_drops_its_copy_only_when_the_target_is_known_to_have_it() {
     use Arrival::{No, Open, Remembered, Served};
     let mut stage = Stage::new(EngineKind::Kvrocks);
@@ -371,7 +422,7 @@ fn a_kvrocks_source_drops_its_copy_only_when_the_target_is_known_to_have_it() {
 
 #[test]
 fn a_step_begins_only_at_the_wish_to_run_and_without_any_obstacle() {
-    let obstacles: [fn(&mut Outset); 12] = [
+    let obstacles: [fn(&mut Outset); 14] = [
         |it| it.upgrade = Some("member 2 is older".into()),
         |it| it.half_moved = Some("half moved".into()),
         |it| it.disagreement = Some("epochs differ".into()),
@@ -379,6 +430,8 @@ fn a_step_begins_only_at_the_wish_to_run_and_without_any_obstacle() {
         |it| it.target.probe = Err(silence()),
         |it| it.source.unchecked = Some("restarted".into()),
         |it| it.target.unchecked = Some("restarted".into()),
+        |it| it.source.probe.as_mut().unwrap().role = Role::Slave,
+        |it| it.target.probe.as_mut().unwrap().role = Role::Slave,
         |it| it.copies = Copies::Behind,
         |it| it.copies = Copies::Unlinked,
         |it| it.copies = Copies::Silent,

@@ -11,7 +11,7 @@ use super::{Decision, Look};
 use crate::events::{EventKind, writes_lost};
 use crate::model::Node;
 use crate::moves::mover::kvrocks::Detour;
-use crate::moves::mover::losses::{alarm, discarded, emptied, source_must_keep};
+use crate::moves::mover::losses::{LostKeys, alarm, discarded, emptied, source_must_keep};
 use crate::moves::mover::memory::{Cause, Stop};
 use crate::moves::mover::observation::{Command, Copies, Landing, Reply, Route, Transit};
 use crate::moves::mover::outset::is_outdated;
@@ -158,7 +158,7 @@ impl Decision {
         self.memory.stop.iter_mut().for_each(|stop| stop.is_heard = true);
         if keys > 0 {
             self.job.keys_moved = Some(self.job.keys_moved.unwrap_or(0) + keys);
-            step.keys_ahead += keys;
+            (step.keys_ahead, step.is_stuck) = (step.keys_ahead + keys, false);
             self.job.reason = None;
         }
         if conflicts > 0 {
@@ -266,6 +266,7 @@ impl Decision {
             "the slots {slots} are half moved to shard {to}, and can be neither finished nor undone yet: {cause}",
             to = route.to
         ));
+        self.job.phase.step_mut().into_iter().for_each(|step| step.is_stuck = true);
         self.memory.wait(look.now_ms, STUCK_MS);
     }
 
@@ -277,7 +278,7 @@ impl Decision {
         }
         self.memory.pace.stopped(step.size, step.method, &cause);
         self.memory.stop = Some(Stop { cause, since_ms: look.now_ms, is_heard: false });
-        self.job.phase = Phase::Stopping(step);
+        self.job.phase = Phase::Stopping(Step { is_stuck: false, ..step });
     }
 
     /// Ends a step of which nothing is in transit any more, although slots are left.
@@ -398,7 +399,7 @@ fn discarded_in(
     reading: Reading<'_>,
     seen: &Transit,
     was_atomic: bool,
-) -> Option<crate::moves::mover::losses::LostKeys> {
+) -> Option<LostKeys> {
     let both = look.memory.flight.as_ref()?.target.as_ref().zip(seen.capacity.as_ref())?;
     discarded((look.job, reading.step), reading.route, both, (look.rule, was_atomic))
 }
