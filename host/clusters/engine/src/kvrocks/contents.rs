@@ -1,6 +1,8 @@
 //! Measures the keys of slots. Kvrocks has no figures for a slot, but `SCAN` returns its keys in the order of their
 //! slots.
 
+use std::ops::RangeInclusive;
+
 use redis::{Cmd, Pipeline, Value};
 
 use super::Kvrocks;
@@ -65,14 +67,8 @@ impl Kvrocks {
             }
             if depth.is_late() && keys > 0 {
                 let seen = u64::from(last_slot - slots.first()) + 1;
-                let (keys, bytes) = (keys.div_ceil(seen), bytes.div_ceil(seen));
                 let rest = last_slot + 1..=slots.last();
-                contents.filled.extend(rest.map(|slot| SlotContents {
-                    slot,
-                    keys,
-                    bytes,
-                    ..SlotContents::default()
-                }));
+                contents.filled.extend(extrapolated(rest, seen, (keys, bytes)));
                 return Ok(Contents { is_estimate: true, ..contents });
             }
             cursor = next;
@@ -197,6 +193,23 @@ impl Key {
     }
 }
 
+/// What the slots `rest` would hold at the density of `seen` slots with these keys and bytes.
+fn extrapolated(
+    rest: RangeInclusive<u16>,
+    seen: u64,
+    (keys, bytes): (u64, u64),
+) -> impl Iterator<Item = SlotContents> {
+    // The sums are rounded, because a slot may hold far less than one key on average.
+    let up_to = move |slots: u64| (keys * slots).div_ceil(seen);
+    let counts = rest.zip(0..).map(move |(slot, at)| (slot, up_to(at + 1) - up_to(at)));
+    counts.filter(|(_, count)| *count > 0).map(move |(slot, count)| SlotContents {
+        slot,
+        keys: count,
+        bytes: count * bytes.div_ceil(keys),
+        ..SlotContents::default()
+    })
+}
+
 fn add(slot: &mut SlotContents, key: Key, depth: Depth) {
     (slot.keys, slot.bytes) = (slot.keys + 1, slot.bytes + key.bytes);
     slot.biggest_key_bytes = slot.biggest_key_bytes.max(key.bytes);
@@ -215,5 +228,19 @@ fn number(value: &Value) -> Option<u64> {
         Value::Int(number) => u64::try_from(*number).ok(),
         Value::Array(values) if values.len() == 1 => number(&values[0]),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_estimate_keeps_the_density_of_sparse_slots() {
+        for keys in [3, 115, 5_000] {
+            let rest = Vec::from_iter(extrapolated(100..=1_099, 100, (keys, keys * 50)));
+            let sum = |of: fn(&SlotContents) -> u64| rest.iter().map(of).sum::<u64>();
+            assert_eq!((sum(|it| it.keys), sum(|it| it.bytes)), (keys * 10, keys * 500));
+        }
     }
 }
