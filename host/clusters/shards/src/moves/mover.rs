@@ -40,6 +40,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use self::decide::{Decision, Look, decide};
+use self::kvrocks::Detour;
 use self::memory::Memory;
 use self::observation::{Observation, Reply};
 use self::turns::Turns;
@@ -230,6 +231,7 @@ impl<'a> Mover<'a> {
         let look = Look { job, cluster, queue: &queue.document, rule, memory, reply, now_ms };
         let decision = decide(look, seen);
         if decision.job != *job || decision.cluster.is_some() || !decision.events.is_empty() {
+            Detour::follow(&mut queue.document, observed, decision.job.slots);
             queue
                 .document
                 .get_mut(observed.id)

@@ -102,6 +102,12 @@ impl Decision {
     fn before_step(&mut self, look: Look<'_>, route: Route<'_>, seen: &Outset) {
         let (step, flight, persists) = match admit(look, route, seen) {
             Admission::Wait(reason) => return self.postpone(look, reason),
+            Admission::Refusal(_)
+                if let Some(Reply::Measured { .. }) = look.reply
+                    && let Some(slot) = Detour::slot_after(look.job, look.cluster, look.queue) =>
+            {
+                return self.job.slots = slot;
+            }
             Admission::Refusal(reason) => return self.give_up(reason),
             Admission::Failure(reason) => {
                 self.count_failure(look, reason.clone());

@@ -51,11 +51,39 @@ impl Detour {
         Some(Self { slot, there: there.id, back: back.id })
     }
 
+    /// The next slot for a migration that is the way out of a detour, if its own cannot be sent.
+    pub(super) fn slot_after(
+        job: &Job,
+        cluster: &Cluster,
+        queue: &Migrations,
+    ) -> Option<SlotRange> {
+        let back = &cluster.shards
+            [cluster.index_of(queue.jobs.iter().find(|it| is_way_back(it, job))?.target)?];
+        let taken = queue.jobs.iter().filter(|it| !it.state().is_over()).map(|it| it.slots);
+        let free = back
+            .slots
+            .without(&cluster.settings.excluded_slots)
+            .without(&Vec::from_iter(taken).into());
+        free.iter().find(|it| *it > job.slots.last()).and_then(SlotRange::single)
+    }
+
+    /// Gives the way back of a detour the slot that its way out has now.
+    pub(super) fn follow(queue: &mut Migrations, before: &Job, slots: SlotRange) {
+        queue.jobs.iter_mut().filter(|it| is_way_back(it, before)).for_each(|it| it.slots = slots);
+    }
+
     /// Puts both migrations in front of all others.
     pub(super) fn queue(self, queue: &mut Migrations) {
         queue.add_first(self.slot, self.back);
         queue.add_first(self.slot, self.there);
     }
+}
+
+/// Whether two migrations are a detour that has not begun. No others that wait have the same slots.
+fn is_way_back(back: &Job, out: &Job) -> bool {
+    back.slots == out.slots
+        && back.id + 1 == out.id
+        && [back, out].iter().all(|it| it.is_pending() && it.started_at_ms.is_none())
 }
 
 pub(super) fn forbids_moved_slots(job: &Job, detour: Option<Detour>) -> Message {
@@ -215,6 +243,21 @@ mod tests {
         cluster.move_slots(&rest, 0, 1);
         assert_eq!(Detour::from(&cluster, 0, [shut, job.slots]), None, "it has no other");
         assert!(forbids_moved_slots(&job, None).contains("restart it"));
+    }
+
+    #[test]
+    fn a_detour_goes_on_to_a_slot_that_no_other_migration_has() {
+        let (cluster, mut queue) = (cluster(2, 1), Migrations::default());
+        let [first, later] = ["0-9", "11-19"].map(|it| it.parse().unwrap());
+        queue.add(first, 1, false);
+        queue.add(later, 1, false);
+        Detour::from(&cluster, 0, [first]).unwrap().queue(&mut queue);
+        let next =
+            Vec::from_iter(queue.jobs.iter().map(|it| Detour::slot_after(it, &cluster, &queue)));
+        assert_eq!(next, [SlotRange::single(20), None, None, None]);
+        let out = queue.jobs[0].clone();
+        Detour::follow(&mut queue, &out, next[0].unwrap());
+        assert_eq!(queue.jobs[1].slots.to_string(), "20");
     }
 
     #[test]
