@@ -78,7 +78,7 @@ fn slow_to_copy(flavour: Flavour) -> RedisOptions {
 }
 
 /// Another server runs at the address of a master that died. The replica becomes the master before it
-/// copies that server, which can then be added as what it is: a new node.
+/// copies that server, which then joins as what it is: a new node.
 async fn a_stranger_takes_a_masters_address(flavour: Flavour, stranger: RedisOptions) {
     let mut stage = RealStage::real(flavour, 2, 2).await;
     stage.fill().await;
@@ -91,22 +91,15 @@ async fn a_stranger_takes_a_masters_address(flavour: Flavour, stranger: RedisOpt
     stage.server(&old).replace(stranger).await;
     assert_eq!(stage.is_replaced(0, &old).await, replica);
     stage.lost_nothing().await;
-    let status = stage.node_now(&old).await["status"].clone();
-    assert_eq!(status["state"], "down", "{status}");
     if !is_node {
+        let status = stage.node_now(&old).await["status"].clone();
+        assert_eq!(status["state"], "down", "{status}");
         let reason = status["reason"].as_str().unwrap();
         assert!(reason.contains("without cluster mode"), "{reason}");
         return;
     }
-
-    let nodes = format!("{CLUSTER}/shards/0/nodes");
-    let path = format!("{nodes}/{}", old_id.as_str().unwrap());
-    let reply = stage.client().send_json("DELETE", &path, &Value::Null).await;
-    assert_eq!(reply.status, 200, "{}", reply.complaint());
-    let add = json!({"addr": old, "role": "slave"});
-    let reply = stage.client().post(&nodes, &add).await;
-    assert_eq!(reply.status, 201, "{}", reply.complaint());
     stage.has_all_of(&old, &replica).await;
+    assert_ne!(stage.node_now(&old).await["id"], old_id);
     eventually("nobody remembers the lost node", async || {
         for node in &stage.nodes {
             let text = node.call(&["CLUSTER", "NODES"]).await.text();

@@ -84,7 +84,7 @@ async fn a_failover_by_hand_waits_for_the_replica_or_changes_nothing() {
     assert_eq!(master.follows().await, Some(replica.addr()));
 
     let wrong = [
-        ("short".to_owned(), 400, "40 letters"),
+        ("short".to_owned(), 400, "has the id or address short"),
         ("a".repeat(40), 400, "no node of shard 0"),
         (replica.id().await, 400, "is the master already"),
     ];

@@ -121,7 +121,7 @@ async fn a_newer_topology_at_the_nodes_is_adopted_or_overwritten_on_request() {
     tell("7").await;
     let event = stage.event("conflict").await;
     let text = event["text"].as_str().unwrap();
-    assert!(text.contains("cluster sync NS/NAME --adopt"), "{text}");
+    assert!(text.contains("cluster sync ns/c --adopt"), "{text}");
 
     let client = stage.client();
     let sync = async |query: &str| {

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use portolan_tests::Treatment::{Answer, Delay, Edit, Hold, LoseAnswer, Pass, Replace};
 use portolan_tests::{
-    ManagedCluster, NodeProxy, RedisServer, Resp, RespClient, Treatment, eventually, hash_slot,
-    needs_kvrocks,
+    Flavour, ManagedCluster, NodeProxy, RedisOptions, RedisServer, Resp, RespClient, Treatment,
+    eventually, hash_slot, needs_kvrocks,
 };
 use serde_json::json;
 
-use crate::stage::{CLUSTER, RealStage, alone, key_in, kvrocks, put, takes_write};
+use crate::stage::{CLUSTER, RealStage, alone, config_set, key_in, kvrocks, put, takes_write};
 
 /// One member, and shards whose nodes it knows by the addresses of their proxies.
 async fn proxied(shards: usize, per_shard: usize) -> (RealStage, Vec<NodeProxy>) {
@@ -431,4 +431,58 @@ async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes
     assert_eq!(compared, Ok(Some(LogComparison::Contained)));
     let polls = proxies[1].commands().iter().filter(|it| it.contains("POLLUPDATES")).count();
     assert!((3..10).contains(&polls), "{polls}");
+}
+
+/// The settings that 2.17 no longer has, by its pull request #3544. That it answers as for any unknown setting is a guess.
+fn without_old_migration_settings(words: &[String]) -> Treatment {
+    let gone = ["migrate-type", "migrate-speed", "migrate-pipeline-size"];
+    match gone
+        .iter()
+        .find(|name| is(words, &["CONFIG", "GET", name]) || is(words, &["CONFIG", "SET", name]))
+    {
+        Some(_) if is(words, &["CONFIG", "GET"]) => Answer("*0"),
+        Some(_) => Answer("-ERR Unknown configuration field"),
+        None => Pass,
+    }
+}
+
+#[tokio::test]
+async fn a_replica_set_survives_the_upgrade_to_2_17() {
+    needs_kvrocks!();
+    let nodes = RedisServer::start_many(2, &RedisOptions::standalone(Flavour::Kvrocks)).await;
+    let proxies =
+        [NodeProxy::start(nodes[0].addr()).await, NodeProxy::start(nodes[1].addr()).await];
+    let cluster = ManagedCluster::empty(alone().managing(Flavour::Kvrocks)).await;
+    let addrs = proxies.each_ref().map(NodeProxy::addr);
+    cluster.create_from(&json!({"name": "c", "nodes": addrs, "mode": "replica-set"})).await;
+    put(&nodes[0], "key", "kept").await;
+    eventually("the replica has the key", async || {
+        nodes[1].value("key").await?.ok_or(String::new())
+    })
+    .await;
+    cluster.all_up().await;
+
+    proxies.iter().for_each(|it| it.treat(without_old_migration_settings));
+    cluster.probed().await;
+    let failover = cluster.client().post(&format!("{CLUSTER}/shards/0/failover"), &json!({})).await;
+    assert_eq!(failover.status, 200, "{}", failover.complaint());
+    takes_write(&nodes[1], "new", "taken").await;
+    assert_eq!(nodes[1].value("key").await, Ok(Some("kept".to_owned())));
+    cluster.all_up().await;
+
+    let deleted = cluster.client().send_json("DELETE", CLUSTER, &json!({})).await;
+    assert_eq!(deleted.json(), json!({"data": "ok"}));
+    assert_eq!(nodes[1].config("profiling-sample-record-threshold-ms").await, "100");
+}
+
+#[tokio::test]
+async fn kvrocks_2_17_moves_a_hyperloglog() {
+    needs_kvrocks!();
+    let (stage, proxies) = proxied(2, 1).await;
+    config_set(&stage.nodes[0], "migrate-type", "raw-key-value").await;
+    proxies.iter().for_each(|it| it.treat(without_old_migration_settings));
+    assert_eq!(stage.nodes[0].call(&["PFADD", &key_in(5), "a", "b"]).await.number(), 1);
+    let id = stage.migrate(json!({"target": 1, "slot": 5})).await[0];
+    stage.job_is(id, "done").await;
+    assert_eq!(stage.nodes[1].call(&["PFCOUNT", &key_in(5)]).await.number(), 2);
 }

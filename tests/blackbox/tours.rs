@@ -38,7 +38,7 @@ echo 'mail 600 A 192.0.2.25' >example.com.zone";
 
 /// Four shards with a replica each, which have copied their masters. Masters vote only for a replica that they know.
 const CLUSTER: &str = "make run; make valkey
-portolan cluster create shop/cart --replicas 2 --nodes $(echo 127.0.0.1:700{1..8} | tr ' ' ,)
+portolan cluster create shop/cart --nodes-per-shard 2 --nodes $(echo 127.0.0.1:700{1..8} | tr ' ' ,)
 sleep 5; portolan cluster show shop/cart --status | grep -c ' up$' | grep 8
 for port in 700{1..8}; do redis-cli -p $port cluster nodes; done | grep -c slave | grep 32";
 

@@ -64,7 +64,11 @@ async fn says_what_if(scene: &Scene, words: &str) -> String {
 
 async fn settings(node: &RedisServer) -> Vec<String> {
     let names: &[&str] = match node.flavour() {
-        Flavour::Kvrocks => &["migrate-pipeline-size", "migrate-sequence-gap"],
+        Flavour::Kvrocks => &[
+            "migrate-pipeline-size",
+            "migrate-sequence-gap",
+            "profiling-sample-record-threshold-ms",
+        ],
         _ => {
             &["proc-title-template", "masterauth", "min-replicas-to-write", "min-replicas-max-lag"]
         }

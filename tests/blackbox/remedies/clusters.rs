@@ -169,7 +169,7 @@ async fn a_node_that_somebody_has_added_to_a_redis_cluster_is_adopted() {
     scene
         .until("an event names the command", async || {
             let story = scene.story().await;
-            story.contains("`portolan cluster sync NS/NAME --adopt`").then_some(()).ok_or(story)
+            story.contains("`portolan cluster sync ns/c --adopt`").then_some(()).ok_or(story)
         })
         .await;
     portolan(&scene.group, "cluster sync ns/c --adopt").await;

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::scene::{Scene, portolan};
 
-async fn has_settings(scene: &Scene, expected: [(&str, &str); 2]) {
+async fn has_settings<const N: usize>(scene: &Scene, expected: [(&str, &str); N]) {
     let has_them = async || {
         for (name, value) in expected {
             let found = scene.nodes[0].config(name).await;
@@ -38,10 +38,14 @@ async fn the_limits_on_replicas_return_when_portolan_no_longer_sets_them() {
 #[tokio::test]
 async fn the_settings_that_hold_the_tag_of_kvrocks_return_with_the_end_of_its_cluster() {
     needs_kvrocks!();
-    let own = [("migrate-pipeline-size", "33"), ("migrate-sequence-gap", "444")];
-    let options = RedisOptions::standalone(Flavour::Kvrocks)
-        .with(own[0].0, own[0].1)
-        .with(own[1].0, own[1].1);
+    let own = [
+        ("migrate-pipeline-size", "33"),
+        ("migrate-sequence-gap", "444"),
+        ("profiling-sample-record-threshold-ms", "55"),
+    ];
+    let options = own
+        .iter()
+        .fold(RedisOptions::standalone(Flavour::Kvrocks), |options, it| options.with(it.0, it.1));
     let scene = Scene::replica_set(&options, 2).await;
     assert_ne!(scene.nodes[0].config(own[0].0).await, own[0].1);
     portolan(&scene.group, "cluster delete ns/c").await;

@@ -3,8 +3,13 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
-use portolan_types::messages::json::{Written, for_clients};
+use portolan_types::messages::json::{Written, for_clients_filling};
 use serde::Serialize;
+
+tokio::task_local! {
+    /// The database cluster that a request is about, for the commands that its answer advises.
+    pub(crate) static CLUSTER: String;
+}
 
 /// A JSON response that ends with a newline, so that the shell prompt after `curl` starts on its own line.
 pub(crate) fn answer<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Response {
@@ -17,7 +22,8 @@ pub(crate) fn exact<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Res
 }
 
 fn write<T: Serialize + ?Sized>(status: StatusCode, value: &T, end: &str) -> Response {
-    let (json, messages) = for_clients(|| serde_json::to_vec(value));
+    let filling = CLUSTER.try_with(|name| ("NS/NAME", name.clone())).ok();
+    let (json, messages) = for_clients_filling(filling, || serde_json::to_vec(value));
     match json {
         Ok(mut body) => {
             body.extend_from_slice(end.as_bytes());

@@ -14,6 +14,7 @@ use portolan_types::{HANDLER_TIME, message};
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
+use crate::answer::CLUSTER;
 use crate::audited::Audited;
 use crate::error::FullerError;
 use crate::form::Form;
@@ -62,7 +63,10 @@ impl Route {
             _ => request.method(),
         };
         match self.handlers.iter().find(|(method, _)| method == asked) {
-            Some((_, handler)) => handler(request, state),
+            Some((_, handler)) => match cluster_in(request.uri().path()) {
+                Some(cluster) => Box::pin(CLUSTER.scope(cluster, handler(request, state))),
+                None => handler(request, state),
+            },
             None => Box::pin(std::future::ready(self.without_handler(&request))),
         }
     }
@@ -168,6 +172,12 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
             response
         })
     }
+}
+
+/// The database cluster that a path names, as `namespace/name`.
+fn cluster_in(path: &str) -> Option<String> {
+    let (namespace, rest) = path.strip_prefix("/api/v1/namespaces/")?.split_once("/clusters/")?;
+    Some(format!("{namespace}/{}", rest.split('/').next()?))
 }
 
 /// An error response may carry a more detailed version that names a database cluster. Returns that version if the

@@ -63,6 +63,7 @@ mod slots;
 mod standalone;
 mod standing;
 mod storage;
+mod stranger;
 mod strays;
 mod tls;
 mod topology;
@@ -113,5 +114,6 @@ pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse
 pub use self::standalone::{check_identity, tag_line, tagged_anew};
 pub use self::standing::StandingConnection;
 pub use self::storage::{Durability, Storage};
+pub use self::stranger::{Doubt, Stranger};
 pub use self::tls::{InvalidTls, NodeTls, TlsSettings};
 pub use self::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode};

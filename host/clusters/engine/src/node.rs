@@ -10,6 +10,7 @@ use crate::names::{NodeAddr, NodeId, SetTag};
 use crate::release::Release;
 use crate::slots::SlotSet;
 use crate::storage::Storage;
+use crate::stranger::Stranger;
 use crate::tls::NodeTls;
 use crate::topology::Role;
 
@@ -83,7 +84,7 @@ pub enum NodeError {
     /// Another server answers at the node's address, or the node came back without its data.
     #[error("is not the node that it was: {0}")]
     #[message("node-is-not-that-it-was", reason)]
-    Stranger(Message),
+    Stranger(Stranger),
     /// The node is alive, but is still loading its data from disk.
     #[error("is still loading its data")]
     #[message("node-still-loading-data")]

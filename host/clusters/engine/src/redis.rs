@@ -440,6 +440,19 @@ impl EngineCommands for Redis {
         self.restore_password(node).await?;
         self.leave_cluster(node).await
     }
+
+    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+        let (view, probe) = tokio::try_join!(self.view(node), self.read_state(node))?;
+        if view.me().slots.is_empty() || probe.is_empty() {
+            return self.reset(node).await;
+        }
+        // A master with keys cannot leave, and would go on taking writes for slots that have another owner.
+        self.fence_master(node).await?;
+        Err(NodeError::Refused(message!(
+            "node-removed-master-has-keys",
+            "it was removed and still has slots and keys, so it now refuses writes: save what you need of them, and stop it"
+        )))
+    }
 }
 
 /// Turns the errors "cluster support disabled" and "unknown command" into `NodeError::Stranger`, because they show that
@@ -448,17 +461,17 @@ fn stranger(error: NodeError) -> NodeError {
     const NO_CLUSTER: &str = "cluster support disabled";
     const NO_COMMAND: &str = "unknown command";
     match error {
-        NodeError::Refused(reason) if reason.contains(NO_CLUSTER) => NodeError::Stranger(message!(
+        NodeError::Refused(reason) if reason.contains(NO_CLUSTER) => NodeError::stranger(message!(
             "node-server-without-cluster-mode-answers",
             "a server without cluster mode answers at its address; start it with `cluster-enabled yes`"
         )),
         NodeError::Refused(reason) if reason.to_lowercase().contains(NO_COMMAND) => {
-            NodeError::Stranger(message!(
+            NodeError::stranger(message!(
                 "node-server-another-kind-answers-address",
                 "a server of another kind answers at its address: {reason}"
             ))
         }
-        NodeError::InvalidReply(reason) => NodeError::Stranger(message!(
+        NodeError::InvalidReply(reason) => NodeError::stranger(message!(
             "node-what-answers-address-not-redis",
             "what answers at its address is not Redis: {reason}"
         )),

@@ -29,16 +29,15 @@ impl Release {
     }
 
     /// A number that orders releases by their format for snapshots and `DUMP`: higher is newer. Values up to 12 equal
-    /// the server's `RDB_VERSION`. Beyond that, every minor release of Redis and every major release of Valkey is
-    /// assumed to bring a new format.
+    /// the server's `RDB_VERSION`. Beyond that, every minor release is assumed to bring a new format, except Valkey 9.1.
     pub fn format(self) -> u32 {
         match (self.is_valkey, self.major, self.minor) {
             (false, ..=6, _) => 9,
             (false, 7, 0) => 10,
             (false, 7, ..=2) | (true, ..=8, _) => LAST_COMMON_FORMAT,
             (false, 7, _) | (false, 8, ..=2) => 12,
-            (false, major, minor) => u32::from(major) * 100 + u32::from(minor),
-            (true, major, _) => u32::from(major) * 100,
+            (true, 9, ..=1) => 900,
+            (_, major, minor) => u32::from(major) * 100 + u32::from(minor),
         }
     }
 
@@ -92,6 +91,9 @@ mod tests {
             ("redis 7.2.4", "valkey 8.1.0", true),
             ("valkey 9.1.0", "redis 7.2.4", true),
             ("valkey 9.1.0", "redis 7.4.0", false),
+            ("valkey 9.0.3", "valkey 9.1.0", true),
+            ("valkey 9.1.0", "valkey 9.2.0", false),
+            ("valkey 9.2.0", "valkey 9.1.0", true),
             ("redis 10.0.0", "valkey 9.0.0", false),
         ] {
             assert_eq!(

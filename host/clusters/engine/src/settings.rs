@@ -21,6 +21,8 @@ pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 /// The Kvrocks setting that Portolan replaces at the source of a migration, and the only value that it replaces.
 pub const MIGRATE_TYPE: (&str, &str) = ("migrate-type", "redis-command");
+/// How the names of Kvrocks' settings for migrations begin.
+const KVROCKS_MIGRATION: &str = "migrate-";
 /// Portolan stores its own state, such as a node's topology version, in numeric server settings. It uses values from
 /// this number upwards, which are far above what operators set and still fit a C `int`.
 pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
@@ -80,6 +82,12 @@ pub(crate) async fn restore(
     node: &NodeAccess,
     values: &BTreeMap<String, String>,
 ) -> Result<(), NodeError> {
-    let commands = Vec::from_iter(values.iter().map(|(name, value)| set(name, value)));
-    links.run(node, commands).await
+    let mut commands = vec![];
+    for (name, value) in values {
+        // An upgrade of the server may have taken a setting away.
+        if !name.starts_with(KVROCKS_MIGRATION) || links.setting(node, name).await?.is_some() {
+            commands.push(set(name, value));
+        }
+    }
+    if commands.is_empty() { Ok(()) } else { links.run(node, commands).await }
 }

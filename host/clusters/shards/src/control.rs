@@ -42,6 +42,7 @@ use std::time::Duration;
 
 use portolan_consensus::{Member, Revision, Space, Worker};
 use portolan_engine::NodeId;
+use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -53,7 +54,7 @@ pub(crate) use self::decide::{
 pub use self::forecast::SiteLoss;
 pub(crate) use self::health::DataReading;
 pub(crate) use self::observe::COMPARE;
-pub(crate) use self::readings::{Readings, stored_readings, unchecked};
+pub(crate) use self::readings::Readings;
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;
@@ -70,6 +71,8 @@ const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
 /// How often the slot migration task of a replica set checks whether its cluster has become sharded. That happens if
 /// the replica set is deleted and a sharded cluster takes its name before the leader notices.
 const LOOK_FOR_SLOTS: Duration = Duration::from_secs(10);
+/// If no round has seen a blank server for this long, none is left.
+const BLANK_SERVERS_GONE: Duration = Duration::from_secs(5);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);
 
@@ -151,12 +154,32 @@ impl Controller {
         let slots = self.move_slots(&cluster_ref, &ended, &worker);
         let removed =
             removed::run(store, nodes, &cluster_ref, &ended, worker.part("removed-nodes"));
+        let has_blank_server = Notify::new();
         let rounds = async {
-            Rounds::new(store, nodes, &cluster_ref).run(&term, &worker).await;
+            Rounds::new(store, nodes, &cluster_ref, &has_blank_server).run(&term, &worker).await;
             ended.cancel();
         };
-        tokio::join!(rounds, slots, removed);
+        let rejoin =
+            ended.run_until_cancelled(self.rejoin(&cluster_ref, &has_blank_server, &worker));
+        tokio::join!(rounds, slots, removed, rejoin);
         store.metrics.forget(&cluster_ref);
+    }
+
+    /// Takes blank servers in, whenever a round has seen one.
+    async fn rejoin(&self, cluster_ref: &ClusterRef, has_blank_server: &Notify, worker: &Worker) {
+        loop {
+            has_blank_server.notified().await;
+            let worker = worker.part("empty-servers");
+            // A failure shows for as long as the rounds keep seeing such a server.
+            loop {
+                worker.report(
+                    &Box::pin(self.shards.provisioner.rejoin_blank_servers(cluster_ref)).await,
+                );
+                if timeout(BLANK_SERVERS_GONE, has_blank_server.notified()).await.is_err() {
+                    break;
+                }
+            }
+        }
     }
 
     /// Runs the migrations, the balancing and the topology tracking of a sharded cluster, until `ended` is cancelled. A

@@ -317,10 +317,7 @@ impl Cluster {
 
     /// The node with this id or address, and the index of its shard.
     pub fn find_node(&self, id_or_address: &str) -> Result<(usize, &Node), ShardsError> {
-        let addr = id_or_address.parse().ok();
-        let found = self.nodes().find(|(_, node)| {
-            node.id.as_str() == id_or_address || Some(&node.addr) == addr.as_ref()
-        });
+        let found = self.nodes().find(|(_, node)| node.is_named(id_or_address));
         found.ok_or_else(|| {
             ShardsError::NotFound(message!("cluster-node-id-or-address", "node {id_or_address}"))
         })

@@ -44,7 +44,7 @@ pub(crate) use self::early_fences::FenceOrder;
 use self::known_processes::KnownProcesses;
 use self::load::LastLoads;
 pub(crate) use self::load::Purpose;
-pub(crate) use self::provenance::{Doubt, log_mark};
+pub(crate) use self::provenance::log_mark;
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
 pub(crate) use self::rehearsal::Blocker;

@@ -14,6 +14,7 @@ mod import;
 mod inspection;
 mod inventory;
 mod load;
+mod lost_servers;
 mod maintenance;
 mod members;
 mod mode;

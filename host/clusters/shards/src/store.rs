@@ -152,16 +152,18 @@ impl ClusterStore {
     }
 
     /// The running migrations of a cluster, from this member's copy of the store.
-    pub(crate) async fn under_way(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
-        self.jobs(cluster_ref).await.into_iter().filter(Job::is_running).collect()
+    pub(crate) async fn under_way(
+        &self,
+        cluster_ref: &ClusterRef,
+    ) -> Result<Vec<Job>, ShardsError> {
+        Ok(self.jobs(cluster_ref).await?.into_iter().filter(Job::is_running).collect())
     }
 
     /// All migrations of a cluster, from this member's copy of the store.
-    pub(crate) async fn jobs(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
-        let key = keys::migrations(cluster_ref);
-        let queue = self.load::<Migrations>(&key, Consistency::Stale).await;
-        let queue = queue.ok().flatten().into_iter();
-        queue.flat_map(|stored| stored.document.jobs).collect()
+    pub(crate) async fn jobs(&self, cluster_ref: &ClusterRef) -> Result<Vec<Job>, ShardsError> {
+        let queue =
+            self.load::<Migrations>(&keys::migrations(cluster_ref), Consistency::Stale).await?;
+        Ok(queue.into_iter().flat_map(|stored| stored.document.jobs).collect())
     }
 
     pub(crate) async fn commit(&self, change: Txn) -> Result<Revision, DocumentError> {
@@ -237,6 +239,9 @@ impl ClusterStore {
         events: &[NewEvent],
     ) -> Result<Revision, ShardsError> {
         let key = keys::events(cluster_ref);
+        let filled =
+            |(kind, text): &NewEvent| (*kind, text.clone().filled(&[("NS/NAME", cluster_ref)]));
+        let events = &Vec::from_iter(events.iter().map(filled));
         let modified = self.group.commit(change, &key, events).await?;
         self.group.side_effect(&|| {
         for (kind, text) in events {

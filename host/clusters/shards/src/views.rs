@@ -16,7 +16,7 @@ pub use self::tls::{CertificateUsage, CertificateView, TlsView};
 use crate::error::ShardsError;
 use crate::model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 use crate::moves::Job;
-use crate::nodes::{Doubt, cannot_copy};
+use crate::nodes::cannot_copy;
 use crate::probed::ProbedShard;
 use crate::secrets::NodeSecrets;
 
@@ -76,6 +76,9 @@ pub struct ShardView {
     /// requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwritable: Option<Message>,
+    /// Why the shard's master is not replaced although it is down. Present only if the state of the nodes was requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover_refusal: Option<Message>,
     /// The slots that the shard's master marks as migrating or importing although no migration is moving them. Present
     /// only if the state of the nodes was requested.
     #[serde(default, skip_serializing_if = "SlotSet::is_empty")]
@@ -336,6 +339,7 @@ impl ShardView {
             traits: shard.traits.clone(),
             loss: shard.loss.clone().filter(|loss| !loss.is_accepted),
             unwritable: None,
+            failover_refusal: None,
             open_slots: SlotSet::default(),
         })
     }
@@ -358,7 +362,7 @@ impl ShardView {
             let is_astray = node.role == Role::Slave
                 && !shard.cluster.mode.is_sharded()
                 && !seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe));
-            view.awaits_adoption = seen.as_ref().is_err_and(|error| Doubt::of(error).is_some());
+            view.awaits_adoption = seen.as_ref().is_err_and(|error| error.doubt().is_some());
             if let (Role::Slave, Ok(probe), Some((_, theirs))) = (node.role, seen, master) {
                 view.failover_blockers.extend(cannot_copy(probe, theirs));
             }
@@ -464,7 +468,7 @@ mod tests {
         let busy = state(Err(NodeError::Refused(Message::verbatim(words))));
         assert_eq!(busy["state"], "refusing");
         assert!(busy["reason"].as_str().unwrap().contains("BUSY"), "{busy}");
-        for gone in [NodeError::unreachable("x".into()), NodeError::Stranger("x".into())] {
+        for gone in [NodeError::unreachable("x".into()), NodeError::stranger("x".into())] {
             assert_eq!(state(Err(gone))["state"], "down");
         }
         node.has_synced = false;

@@ -1,14 +1,18 @@
 //! An operator's settings for a cluster and for its shards.
 
 use axum::extract::State;
-use portolan_api_types::clusters::{ChangedShard, PasswordBody, SettingsView, TraitsBody};
-use portolan_shards::{ClusterSettings, TakeoverPreview, TlsSettings};
+use portolan_api_types::clusters::{
+    ChangedShard, Envelope, PasswordBody, SettingsView, TraitsBody,
+};
+use portolan_shards::{ClusterSettings, ShardsError, TakeoverPreview, TlsSettings};
+use portolan_types::message;
 use portolan_types::mode::ModeChange;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::envelope::{Body, Data, Shared, data, done};
 use crate::ApiError;
+use crate::json::Json;
 use crate::params::{Names, Params};
 
 /// `?force=true` stores the change even if a node cannot be reached with the new TLS settings.
@@ -78,6 +82,19 @@ pub(crate) async fn change_shard(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<TraitsBody>,
 ) -> Result<Data<ChangedShard>, ApiError> {
+    let pushed = match body.nodes.clone() {
+        Some(_) if !body.accept_loss => {
+            let text = message!(
+                "api-nodes-need-accept-loss",
+                "new nodes give up all keys of the shard: confirm that with `--accept-loss` (`\"accept_loss\": true`)"
+            );
+            return Err(ShardsError::invalid("accept_loss", text).into());
+        }
+        Some(nodes) => Some(
+            state.shards.provisioner.replace_lost_shard(&namespace, &cluster, shard, nodes).await?,
+        ),
+        None => None,
+    };
     if body.accept_loss {
         state.shards.configurator.accept_loss(&namespace, &cluster, shard).await?;
     }
@@ -95,7 +112,7 @@ pub(crate) async fn change_shard(
             traits.draining = body.draining.unwrap_or(traits.draining);
         })
         .await?;
-    Ok(data(ChangedShard { shard: traits }))
+    Ok(Json(Envelope { data: ChangedShard { shard: traits }, pushed }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`: previews what Portolan would change if it started to

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 
 use http::Method;
-use portolan_engine::NodeId;
 use portolan_shards::{Automatic, ClusterRef, Name, TakeoverPreview, TlsSettings};
 use portolan_types::mode::{Mode, ModeChange};
 use serde_json::{Map, Value};
@@ -173,9 +172,9 @@ pub fn create_node(cluster: &ClusterRef, shard: usize, body: &NodeBody) -> Call<
     call(Method::POST, cluster, format!("/shards/{shard}/nodes")).with(body)
 }
 
-/// Removes a replica.
-pub fn delete_node(cluster: &ClusterRef, shard: usize, id: &NodeId) -> Call<Envelope> {
-    let path = format!("/shards/{shard}/nodes/{id}");
+/// Removes a replica, by its id or its address.
+pub fn delete_node(cluster: &ClusterRef, shard: usize, node: &str) -> Call<Envelope> {
+    let path = format!("/shards/{shard}/nodes/{}", segment(node));
     call(Method::DELETE, cluster, path)
 }
 

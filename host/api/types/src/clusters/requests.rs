@@ -186,7 +186,7 @@ pub struct ResumeNodeBody {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FailoverBody {
-    /// The id of the replica to promote. If empty, the replica with the most recent data is chosen.
+    /// The id or the address of the replica to promote. If empty, the replica with the most recent data is chosen.
     pub preferred_node_id: String,
     pub force: bool,
     pub options: Option<FailoverOptions>,
@@ -230,6 +230,11 @@ pub struct TraitsBody {
     /// Accepts that the shard has lost writes. This clears the reported problem, and lets the replicas copy the
     /// master's data as it is.
     pub accept_loss: bool,
+    /// Empty servers that take the slots of a shard whose nodes are all gone, the master first. They may have the
+    /// addresses of those nodes. This gives up the shard's keys, so it needs `accept_loss`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub nodes: Option<Vec<String>>,
 }
 
 /// Distinguishes `null` from a missing field.

@@ -28,12 +28,15 @@ use super::{Argument, Meaning, Message};
 /// occur inside a JSON string, where the quotes would be escaped.
 const MARK: &[u8] = br#"{"$message":"#;
 
+/// A placeholder in commands, and its value. See [`Message::filled`].
+pub type Filling = (&'static str, String);
+
 enum Form {
     Text,
     WithIds,
     /// The serialization mode for API responses. The vector collects each message that is serialized, so that the
-    /// console can translate it later.
-    ForClients(Vec<Message>),
+    /// console can translate it later. Their commands get the value for a placeholder, if there is one.
+    ForClients(Vec<Message>, Option<Filling>),
 }
 
 thread_local! {
@@ -101,10 +104,18 @@ impl From<Vec<Message>> for Written {
 /// Runs the closure `write`, during which each `Message` is serialized in the form for API responses. Returns the
 /// closure's result, and those serialized messages that have a message id.
 pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
-    let _restore = Restore(FORM.replace(Form::ForClients(Vec::new())));
+    for_clients_filling(None, write)
+}
+
+/// Like [`for_clients`], and completes the commands in the messages.
+pub fn for_clients_filling<T>(
+    filling: Option<Filling>,
+    write: impl FnOnce() -> T,
+) -> (T, Vec<Message>) {
+    let _restore = Restore(FORM.replace(Form::ForClients(Vec::new(), filling)));
     let written = write();
     match FORM.replace(Form::Text) {
-        Form::ForClients(messages) => (written, messages),
+        Form::ForClients(messages, _) => (written, messages),
         Form::Text | Form::WithIds => (written, Vec::new()),
     }
 }
@@ -134,20 +145,24 @@ pub(super) fn refusal(text: &str) -> Option<Message> {
 
 impl Serialize for Message {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let meaning = self.meaning().filter(|_| {
-            FORM.with_borrow_mut(|form| {
-                if let Form::ForClients(messages) = form {
-                    messages.push(self.clone());
-                }
-                matches!(form, Form::WithIds)
-            })
+        let (filled, has_id) = FORM.with_borrow_mut(|form| match form {
+            Form::ForClients(messages, filling) => {
+                let filled = filling
+                    .as_ref()
+                    .map(|(placeholder, value)| self.clone().filled(&[(placeholder, value)]));
+                messages.extend(self.meaning().map(|_| filled.as_ref().unwrap_or(self).clone()));
+                (filled, false)
+            }
+            Form::Text => (None, false),
+            Form::WithIds => (None, true),
         });
+        let meaning = self.meaning().filter(|_| has_id);
         match meaning {
             Some(Meaning { id, args }) => {
                 let (text, id) = (self.as_str().into(), id.as_ref().into());
                 WithId { text, id, args: Cow::Borrowed(args) }.serialize(serializer)
             }
-            None => serializer.serialize_str(self),
+            None => serializer.serialize_str(filled.as_ref().unwrap_or(self)),
         }
     }
 }
@@ -222,7 +237,7 @@ macro_rules! with_id {
             pub fn serialize<S: Serializer>(message: &Message, serializer: S) -> Result<S::Ok, S::Error> {
                 let mut map = serializer.serialize_map(None)?;
                 map.serialize_entry(stringify!($field), message)?;
-                let is_for_clients = FORM.with_borrow(|it| matches!(it, Form::ForClients(_)));
+                let is_for_clients = FORM.with_borrow(|it| matches!(it, Form::ForClients(..)));
                 if let Some(meaning) = message.meaning().filter(|_| is_for_clients) {
                     map.serialize_entry("message_id", &meaning.id)?;
                     map.serialize_entry("message_args", &meaning.args)?;

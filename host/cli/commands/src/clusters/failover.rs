@@ -2,7 +2,6 @@
 
 use clap::Args;
 use portolan_api_types::clusters::{self as api, FailoverBody};
-use portolan_engine::NodeId;
 use portolan_shards::ClusterRef;
 
 use super::output::show;
@@ -18,8 +17,8 @@ pub struct Failover {
     /// The shard's index in the cluster, from 0
     shard: usize,
     /// The replica to promote [default: the one with the most recent data]
-    #[arg(long = "to", value_name = "NODE_ID")]
-    preferred_node_id: Option<NodeId>,
+    #[arg(long = "to", value_name = "NODE_ID|HOST:PORT")]
+    preferred_node_id: Option<String>,
     /// Replace the master even if it does not answer; writes that the replica does not have are lost
     #[arg(long)]
     force: bool,

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use portolan_api_types::clusters::{self as api, NodeBody, NodeChangeBody};
-use portolan_engine::{NodeAddr, NodeId, Role};
+use portolan_engine::{NodeAddr, Role};
 use portolan_shards::ClusterRef;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -101,8 +101,8 @@ pub enum NodeCommand {
         /// The shard's index in the cluster, from 0
         shard: usize,
         /// The node
-        #[arg(value_name = "NODE_ID")]
-        node: NodeId,
+        #[arg(value_name = "NODE_ID|HOST:PORT")]
+        node: String,
     },
     /// Undo Portolan's blocking of writes and pausing of replication on a server, without a daemon; a replica then
     /// syncs from its master
@@ -113,8 +113,8 @@ pub enum NodeCommand {
         #[arg(value_name = "NS/NAME")]
         cluster: ClusterRef,
         /// The node
-        #[arg(value_name = "NODE_ID")]
-        node: NodeId,
+        #[arg(value_name = "NODE_ID|HOST:PORT")]
+        node: String,
         /// The node's new address
         #[arg(value_name = "HOST:PORT")]
         addr: NodeAddr,
@@ -163,7 +163,7 @@ impl Run for NodeCommand {
             Self::Move { cluster, node, addr } => {
                 let body =
                     NodeChangeBody { addr: Some(addr.to_string()), ..NodeChangeBody::default() };
-                let call = api::change_node(&cluster, node.as_str(), &body);
+                let call = api::change_node(&cluster, &node, &body);
                 done(session, call, format!("node {node} is at {addr}")).await
             }
         }

@@ -48,7 +48,7 @@ pub enum ShardCommand {
         /// The shard's index in the cluster, from 0
         index: usize,
     },
-    /// Set the attributes of a shard that policies use for rebalancing, or accept its loss of writes
+    /// Set the attributes of a shard that policies use for rebalancing, accept its loss of writes, or replace its lost nodes
     Set {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -76,6 +76,9 @@ pub struct ShardAttributes {
     /// Accept that the shard's master has lost writes, and let its replicas sync from it
     #[arg(long)]
     accept_loss: bool,
+    /// Give the slots of a shard whose nodes are all gone to these empty servers, the master first; its keys are lost
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "accept_loss")]
+    nodes: Option<Vec<NodeAddr>>,
     /// A label for policies; KEY= removes it; may be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value::label)]
     label: Vec<(String, String)>,
@@ -103,6 +106,7 @@ impl ShardAttributes {
             labels,
             draining: self.draining,
             accept_loss: self.accept_loss,
+            nodes: self.nodes.as_ref().map(|nodes| nodes.iter().map(NodeAddr::to_string).collect()),
         }
     }
 }
@@ -195,6 +199,7 @@ mod tests {
     fn only_the_given_shard_attributes_are_changed() {
         let mut attributes = ShardAttributes {
             accept_loss: false,
+            nodes: None,
             weight: None,
             zone: None,
             draining: Some(false),

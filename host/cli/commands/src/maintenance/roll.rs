@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use portolan_api_types::clusters::{self as api, FailoverBody};
-use portolan_engine::{NodeAddr, NodeId};
+use portolan_engine::NodeAddr;
 use portolan_shards::{ClusterRef, ClusterView, NodeView};
 use serde_json::json;
 
@@ -163,12 +163,13 @@ impl Roller<'_> {
 
     async fn roll_one(&mut self, node: &NodeView) -> Result<(), ClientError> {
         let (session, name, timeout) = (self.session, &self.roll.cluster, self.roll.timeout);
-        let id = node.id.to_string();
+        // A server without a volume returns with a new id.
+        let id = node.addr.to_string();
         self.progress.enter(&node.addr, RollStage::Draining)?;
         let drain = async || Ok(session.api.call(api::drain_node(name, &id, false)).await?);
         until(session, timeout, drain).await?;
         // After a handover, all replicas must follow the new master before the old master is restarted.
-        let cluster = self.await_health(Some(&node.id)).await?;
+        let cluster = self.await_health(Some(&node.addr)).await?;
         let old_process = self.process_to_replace(find(&cluster, node)?)?;
 
         self.progress.enter(&node.addr, RollStage::Restarting)?;
@@ -200,7 +201,7 @@ impl Roller<'_> {
         Ok(self.session.fetch(with_status).await?.data.cluster)
     }
 
-    async fn await_health(&self, drained: Option<&NodeId>) -> Result<ClusterView, ClientError> {
+    async fn await_health(&self, drained: Option<&NodeAddr>) -> Result<ClusterView, ClientError> {
         until(self.session, self.roll.timeout, async || {
             let cluster = self.observe().await?;
             match obstacle(&cluster, &self.roll.skip, drained) {
@@ -231,6 +232,6 @@ impl Roller<'_> {
 
 /// Finds `node` in a freshly fetched description of its cluster. Fails if the node was moved or deleted.
 fn find<'a>(cluster: &'a ClusterView, node: &NodeView) -> Result<&'a NodeView, ClientError> {
-    let found = nodes(cluster).find(|it| it.id == node.id && it.addr == node.addr);
+    let found = nodes(cluster).find(|it| it.addr == node.addr);
     found.ok_or_else(|| ClientError::Failed(format!("node {} was moved or deleted", node.addr)))
 }

@@ -1,6 +1,6 @@
 //! Decides, without I/O, whether a rolling restart may take a node out of service, and which node is next.
 
-use portolan_engine::{NodeAddr, NodeId, Role};
+use portolan_engine::{NodeAddr, Role};
 use portolan_shards::{ClusterView, NodeStatus, NodeView, ShardView};
 
 pub(crate) fn nodes(cluster: &ClusterView) -> impl Iterator<Item = &NodeView> {
@@ -32,7 +32,7 @@ pub(crate) fn displaced<'a>(
         return vec![];
     }
     let was_master =
-        |node: &&NodeView| nodes(before).any(|it| it.id == node.id && it.role == Role::Master);
+        |node: &&NodeView| nodes(before).any(|it| it.addr == node.addr && it.role == Role::Master);
     let shards = now.shards.iter().enumerate().filter_map(|(index, shard)| {
         let former = shard
             .nodes
@@ -58,10 +58,10 @@ pub(crate) fn process(node: &NodeView) -> Option<&str> {
 pub(crate) fn obstacle(
     cluster: &ClusterView,
     skipped: &[NodeAddr],
-    current: Option<&NodeId>,
+    current: Option<&NodeAddr>,
 ) -> Option<String> {
     let of_node = |node: &NodeView| {
-        let is_current = Some(&node.id) == current;
+        let is_current = Some(&node.addr) == current;
         let why = match node.drained {
             true if node.role == Role::Master => "is drained, but is a master".to_owned(),
             true if skipped.contains(&node.addr) => return None,
@@ -176,7 +176,7 @@ mod tests {
         let with = |index: usize, drained| {
             let mut cluster = cluster();
             cluster.shards[0].nodes[index].drained = drained;
-            obstacle(&cluster, &[], Some(&cluster.shards[0].nodes[index].id))
+            obstacle(&cluster, &[], Some(&cluster.shards[0].nodes[index].addr))
         };
         assert_eq!(with(1, true), None);
         assert!(with(1, false).is_some() && with(0, true).is_some());

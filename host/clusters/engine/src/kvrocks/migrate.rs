@@ -75,10 +75,13 @@ impl Kvrocks {
     /// Implements [`Engine::choose`](crate::Engine::choose).
     pub(super) async fn choose_method(&self, transfer: &Transfer) -> Result<Choice, NodeError> {
         let known = command(&["COMMAND", "INFO", RECEIVE_RAW]);
-        let (setting, known) = tokio::try_join!(
+        let (setting, batch_size, known) = tokio::try_join!(
             self.links.setting(&transfer.source, MIGRATE_TYPE.0),
+            self.links.setting(&transfer.source, "migrate-batch-size-kb"),
             self.links.ask::<Vec<Option<Value>>>(&transfer.target, &known),
         )?;
+        // Kvrocks 2.17 has no `migrate-type`, and always sends batches of raw entries.
+        let setting = setting.or(batch_size.map(|_| RAW.to_owned()));
         let setting = setting.filter(|_| known.iter().any(Option::is_some));
         Ok(Choice {
             reason: setting.is_none().then(|| {

@@ -2,7 +2,7 @@
 //!
 //! A server outside cluster mode has no id that survives a restart, and a key with an id would be replicated and seen
 //! by clients. So Portolan keeps a random *tag* and the topology version in settings that do not change what the server
-//! does: a word in the process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
+//! does: a word in the process title of Redis and Valkey, and numbers that Kvrocks uses only to migrate slots and to profile.
 //!
 //! A node's id consists of its random tag and a hash of its data directory's path. Nodes are matched by the tag,
 //! because an operator may move the directory. A server without a tag matches only if it has the same directory. In
@@ -29,12 +29,16 @@ const TITLE_PREFIX: &str = "portolan:";
 const TITLE_FENCED: &str = "portolan:fenced";
 /// Begins the word with which an operator names the replica set in a generated configuration.
 const TITLE_SET: &str = "portolan-set:";
-/// Portolan reuses two Kvrocks settings to store its own values on a node. `TAG` holds a random number that identifies
-/// the node, and `VERSION` holds the topology version. Each constant is the setting's name and its default value.
-const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
+/// Portolan reuses Kvrocks settings to store its own values on a node. Each is given by its name and its default value.
+///
+/// `TAGS` hold a random number that identifies the node. Kvrocks 2.17 lacks the first, so the tag is written to all that a
+/// server has, and survives an upgrade. `VERSION` holds the topology version. The other `migrate-*` settings are of no use:
+/// changing them outside cluster mode crashes the server.
+const TAGS: [(&str, u64); 2] =
+    [("migrate-pipeline-size", 16), ("profiling-sample-record-threshold-ms", 100)];
 const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
 
-pub(crate) const KVROCKS_MARK: [&str; 2] = [TAG.0, VERSION.0];
+pub(crate) const KVROCKS_MARK: [&str; 3] = [TAGS[0].0, TAGS[1].0, VERSION.0];
 
 /// The mark that Portolan keeps in a standalone node's settings: a tag, a topology version, and whether the node is
 /// paused.
@@ -49,6 +53,8 @@ pub(super) struct Mark {
     directory: String,
     /// The setting `proc-title-template` without the words that Portolan adds to it. `None` for Kvrocks.
     title: Option<String>,
+    /// Those of [`TAGS`] that a Kvrocks server has.
+    tags: Vec<(&'static str, u64)>,
 }
 
 impl Mark {
@@ -56,7 +62,7 @@ impl Mark {
     /// answers.
     pub(super) fn ask(kind: EngineKind, commands: &mut Pipeline) {
         let names: &[&str] = match kind {
-            EngineKind::Kvrocks => &["dir", TAG.0, VERSION.0],
+            EngineKind::Kvrocks => &["dir", TAGS[0].0, TAGS[1].0, VERSION.0],
             EngineKind::Redis => &["dir", TITLE],
         };
         for name in names {
@@ -69,12 +75,15 @@ impl Mark {
     pub(super) fn read(settings: &HashMap<String, String>) -> Option<Self> {
         let directory = settings.get("dir")?.trim_end_matches('/').to_owned();
         let Some(title) = settings.get(TITLE) else {
-            let number = |name| settings.get(name)?.parse::<u64>().ok();
-            let (tag, version) = (number(TAG.0)?, number(VERSION.0)?);
+            let number = |name: &str| settings.get(name)?.parse::<u64>().ok();
+            let tags = Vec::from_iter(TAGS.into_iter().filter(|it| number(it.0).is_some()));
+            let values = || tags.iter().filter_map(|it| number(it.0));
+            let tag = values().find(|it| *it >= BASE).or(values().next())?;
+            let version = number(VERSION.0)?;
             let stamp = Some(tag).filter(|tag| *tag >= BASE).zip(version.checked_sub(BASE));
             let set_tag =
                 u32::try_from(tag).ok().filter(|_| tag >= BASE && stamp.is_none()).map(SetTag);
-            return Some(Self { stamp, is_paused: false, set_tag, directory, title: None });
+            return Some(Self { stamp, is_paused: false, set_tag, directory, title: None, tags });
         };
         let (ours, theirs): (Vec<_>, Vec<_>) =
             title.split(' ').partition(|word| word.starts_with(TITLE_PREFIX));
@@ -88,6 +97,7 @@ impl Mark {
             set_tag: theirs.iter().find_map(|it| SetTag::parse(it.strip_prefix(TITLE_SET)?)),
             directory,
             title: Some(theirs.join(" ")),
+            tags: vec![],
         })
     }
 
@@ -95,9 +105,13 @@ impl Mark {
     pub(super) fn commands(&self) -> Vec<Cmd> {
         let set = |name, value: String| command(&["CONFIG", "SET", name, &value]);
         let Some(title) = &self.title else {
-            let (tag, version) =
-                self.stamp.map_or((TAG.1, VERSION.1), |(tag, version)| (tag, BASE + version));
-            return vec![set(TAG.0, tag.to_string()), set(VERSION.0, version.to_string())];
+            let tags =
+                self.tags.iter().map(|(name, usual)| (*name, self.stamp.map_or(*usual, |it| it.0)));
+            let version = (VERSION.0, self.stamp.map_or(VERSION.1, |it| BASE + it.1));
+            return tags
+                .chain([version])
+                .map(|(name, value)| set(name, value.to_string()))
+                .collect();
         };
         let mut words = vec![title.clone()];
         words.extend(self.stamp.map(|(tag, version)| format!("{TITLE_PREFIX}{tag:08x}:{version}")));
@@ -136,7 +150,7 @@ pub fn tagged_anew(probed: &NodeId) -> NodeId {
 /// The line of a configuration file by which a server belongs to a replica set from its start.
 pub fn tag_line(kind: EngineKind, set: SetTag) -> String {
     match kind {
-        EngineKind::Kvrocks => format!("{} {}", TAG.0, set.0),
+        EngineKind::Kvrocks => format!("{} {}", TAGS[1].0, set.0),
         EngineKind::Redis => {
             format!("{TITLE} \"{{title}} {{listen-addr}} {{server-mode}} {TITLE_SET}{set}\"")
         }
@@ -155,7 +169,7 @@ pub fn check_identity(id: &NodeId, probe: &Probe) -> Result<(), NodeError> {
         _ if theirs.starts_with(tag) => return Ok(()),
         _ => message!("node-server-tag-another", "a server with the tag of another node"),
     };
-    Err(NodeError::Stranger(message!(
+    Err(NodeError::stranger(message!(
         "node-answers-address",
         "{difference} answers at its address; remove it here, and add what runs there now as a new node"
     )))
@@ -189,7 +203,10 @@ mod tests {
         #[test]
         fn a_mark_is_read_as_written_and_leaves_nothing_behind(title in "[ -~]{0,40}", version in 0..BASE) {
             let redis = read(&[("dir", "/data"), (TITLE, &title)]);
-            for plain in [redis, read(&[("dir", "/data"), (TAG.0, "16"), (VERSION.0, "500")])] {
+            let usual = [(TAGS[0].0, "16"), (TAGS[1].0, "100")];
+            let kvrocks = [&usual[..1], &usual[1..], &usual[..]]
+                .map(|tags| read(&[tags, &[("dir", "/data"), (VERSION.0, "500")]].concat()));
+            for plain in kvrocks.into_iter().chain([redis]) {
                 let (id, mut mark) = (tagged_anew(&plain.id().parse().unwrap()), plain.clone());
                 mark.set(&id, version);
                 mark = written(&mark);

@@ -67,7 +67,7 @@ pub(super) async fn read_while_loading(
         }
     };
     check_server(kind, &info).map_err(|what| {
-        NodeError::Stranger(message!(
+        NodeError::stranger(message!(
             "node-server-at-its-address",
             "the server at its address {what}"
         ))

@@ -107,7 +107,7 @@ impl Standalone {
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
-            return Err(NodeError::Stranger(message!("node-has-no-tag", "it has no tag")));
+            return Err(NodeError::stranger(message!("node-has-no-tag", "it has no tag")));
         }
         mark.is_paused = true;
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);

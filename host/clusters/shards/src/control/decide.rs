@@ -48,7 +48,7 @@ use portolan_engine::NodeId;
 use portolan_types::{Message, message};
 
 pub(crate) use self::data::note_versions;
-pub(crate) use self::failover::{candidate, given_up, is_barred};
+pub(crate) use self::failover::{AWAIT_MASTER, candidate, given_up, is_barred, shortest_write};
 pub(crate) use self::handover::complete_handover;
 pub(super) use self::objection::heard_for_s;
 pub(crate) use self::objection::peers_object;

@@ -166,8 +166,9 @@ impl NodeFiles {
             histories: if is_named { self.histories.clone() } else { vec![] },
             most_keys: is_named.then(|| (probe.written(), most_keys)),
             is_marked: floor.generation.min(position.generation) > 0,
+            // The replicas of a sharded cluster are not asked for their save points.
             keeps_nothing: storage.saves == 0
-                && self.durability.is_some_and(|(it, _)| it.never_saves),
+                && self.durability.map_or(probe.role == Role::Slave, |(it, _)| it.never_saves),
             ..Files::default()
         };
     }

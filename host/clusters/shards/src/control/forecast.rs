@@ -11,7 +11,9 @@ use portolan_engine::{ClusterState, NodeError, NodeId, Role};
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-use super::decide::{Repair, RoundInputs, candidate, decide, heard_for_s};
+use super::decide::{
+    AWAIT_MASTER, Repair, RoundInputs, candidate, decide, heard_for_s, shortest_write,
+};
 use super::health::{DataReading, ProbeHistory, RECHECK};
 use super::observe::{Evidence, RoundProbes};
 use super::votes::WAY;
@@ -257,10 +259,11 @@ impl<'a> Aftermath<'a> {
                 0 => (heard_for_s(probe, false) + 1) * 1_000,
                 timeout_ms => u64::from(timeout_ms) * 3 / 2,
             };
+            let lag = had.saturating_sub(probe.sequence);
             Successor {
                 node: master.clone(),
-                lag: had.saturating_sub(probe.sequence),
-                detection_ms: self.detection_ms(Duration::from_millis(objects_ms)),
+                lag,
+                detection_ms: self.detection_ms(Duration::from_millis(objects_ms), lag),
             }
         });
         let required = self
@@ -319,13 +322,18 @@ impl<'a> Aftermath<'a> {
 
     /// The worst-case time from a site's loss to the failover, in milliseconds. It assumes that every probe and vote
     /// times out. `objection` is how long replicas delay the failover by still reporting their master as alive.
-    fn detection_ms(&self, objection: Duration) -> u64 {
+    /// A successor with a `lag` may have to await its master.
+    fn detection_ms(&self, objection: Duration, lag: u64) -> u64 {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
         // Assume that no health check reports the lost site as down. The leader then waits at least its usual time
         // before it replaces a master that does not answer.
         let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
+        let is_awaited = lag >= shortest_write(self.cluster.engine)
+            && self.options.failover_max_lag.of(self.cluster.engine).is_some();
+        let misses =
+            if is_awaited { misses.max(AWAIT_MASTER + interval + timeout) } else { misses };
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
         // Add the time that it takes to store the failover decision and send it to the database nodes.

@@ -82,6 +82,9 @@ struct NodeHealth {
     /// The consecutive probes in which the node, as a replica, had no replication link to its master although the
     /// master was healthy.
     apart: Streak,
+    /// How far the node, as a replica, should have come when its master last answered. What it lacks of that was not
+    /// merely on its way.
+    due: Option<u64>,
     /// What the node last reported about its data. For a restarted master, this stays the report from before the
     /// restart until its data is checked.
     reading: Option<DataReading>,
@@ -277,6 +280,12 @@ impl ProbeHistory {
     /// answered.
     pub(super) fn apart(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.apart.count)
+    }
+
+    /// The sequence number that a replica would have reached by its master's last answer if replication had worked.
+    pub(super) fn due(&self, replica: &NodeId, master: &NodeId) -> Option<u64> {
+        let recalled = self.as_master(master).filter(|(_, slots)| slots.is_none());
+        self.of(replica, |node| node.due).or(recalled.map(|(it, _)| it.written))
     }
 
     /// How long a node's sequence number has not changed.

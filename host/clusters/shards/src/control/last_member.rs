@@ -58,8 +58,8 @@ async fn leave(shards: &Shards, cluster_ref: ClusterRef) {
     }
     if let Ok(Some(stored)) = store.here(&cluster_ref).await
         && !stored.document.is_watched
+        && let Ok(readings) = Readings::load(store, &cluster_ref).await
     {
-        let readings = Readings::load(store, &cluster_ref).await;
         nodes.lift_precautions(&DesiredTopology::new(stored.document, vec![]), &readings).await;
     }
 }

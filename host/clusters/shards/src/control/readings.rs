@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::files::FileTracker;
 use super::health::{DataReading, ProbeHistory, leads};
+use crate::error::ShardsError;
 use crate::files::Files;
 use crate::keys;
 use crate::model::{Cluster, Node};
@@ -59,14 +60,16 @@ pub(crate) struct Readings {
 impl Document for Readings {}
 
 impl Readings {
-    pub(crate) async fn load(store: &ClusterStore, cluster_ref: &ClusterRef) -> Self {
-        let key = keys::sequences(cluster_ref);
-        let stored = store.load(&key, Consistency::Stale).await;
-        let stored: Option<Stored<Self>> = stored.ok().flatten();
-        stored.map(|stored| stored.document).unwrap_or_default()
+    pub(crate) async fn load(
+        store: &ClusterStore,
+        cluster_ref: &ClusterRef,
+    ) -> Result<Self, ShardsError> {
+        let stored = store.load(&keys::sequences(cluster_ref), Consistency::Stale).await?;
+        Ok(stored.map(|stored| stored.document).unwrap_or_default())
     }
 
-    fn by_master(&self) -> Vec<(NodeId, DataReading)> {
+    /// The last stored reading of each master.
+    pub(crate) fn by_master(&self) -> Vec<(NodeId, DataReading)> {
         self.masters.keys().filter_map(|master| Some((master.clone(), self.of(master)?))).collect()
     }
 
@@ -85,7 +88,7 @@ impl Readings {
     }
 
     /// Returns a reason to wait if `master` has restarted and its data is not checked yet. It compares the process id
-    /// in `probe` with the stored one. The function [`unchecked`] loads the stored ids and calls this.
+    /// in `probe` with the stored one.
     pub(crate) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
         let is_another = self.processes.get(&master.id)? != probe.process.as_ref()?;
         is_another.then(|| {
@@ -137,25 +140,6 @@ fn proofs(all: &BTreeMap<NodeId, Files>) -> impl Iterator<Item = (&Option<String
     all.values().map(|it| (&it.process, it.can_prove(), it.keeps_nothing))
 }
 
-/// The last stored sequence numbers and process ids of all masters.
-pub(crate) async fn stored_readings(
-    store: &ClusterStore,
-    cluster_ref: &ClusterRef,
-) -> Vec<(NodeId, DataReading)> {
-    Readings::load(store, cluster_ref).await.by_master()
-}
-
-/// Returns a message that tells the caller to wait, if the master has restarted and the leader has not yet checked it
-/// for lost data.
-pub(crate) async fn unchecked(
-    store: &ClusterStore,
-    cluster_ref: &ClusterRef,
-    master: &Node,
-    probe: &Probe,
-) -> Option<Message> {
-    Readings::load(store, cluster_ref).await.unchecked(master, probe)
-}
-
 /// The masters' sequence numbers and process ids as they were last stored, and the time of that write.
 #[derive(Default)]
 pub(super) struct StoredReadings {
@@ -176,13 +160,13 @@ impl StoredReadings {
         cluster_ref: &ClusterRef,
         health: &mut ProbeHistory,
         files: &mut FileTracker,
-    ) -> Self {
-        let readings = Readings::load(store, cluster_ref).await;
+    ) -> Result<Self, ShardsError> {
+        let readings = Readings::load(store, cluster_ref).await?;
         for (master, reading) in readings.by_master() {
             health.recall(&master, reading);
         }
         files.recall(&readings.files);
-        Self { histories: readings.histories.clone(), readings, ..Self::default() }
+        Ok(Self { histories: readings.histories.clone(), readings, ..Self::default() })
     }
 
     /// Records the current replication id, or the digest of the latest log entry, of each shard whose master has

@@ -80,7 +80,7 @@ async fn try_detach(
         }
         Err(_) => return Ok(false),
     }
-    let rest = nodes.desired(cluster_ref, cluster).await;
+    let rest = nodes.desired(cluster_ref, cluster).await?;
     let gone = nodes.detach(node, &rest);
     match timeout(PATIENCE, gone).await {
         Ok(Ok(())) => {

@@ -137,17 +137,17 @@ impl RepairTasks {
         cluster: &Cluster,
         mut repairs: Vec<(Node, Repair)>,
         probed_at: Instant,
-    ) {
+    ) -> Result<(), ShardsError> {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
         // Check that the cluster is still managed: a probe round can take seconds, and nothing would undo a command to
         // a node whose cluster was deleted or set to watch-only meanwhile.
         if repairs.is_empty()
             || self.repairer.nodes.store.is_let_go(&self.repairer.cluster_ref).await
         {
-            return;
+            return Ok(());
         }
-        let desired =
-            Arc::new(self.repairer.nodes.desired(&self.repairer.cluster_ref, cluster).await);
+        let desired = self.repairer.nodes.desired(&self.repairer.cluster_ref, cluster).await;
+        let desired = Arc::new(desired?);
         for (node, repair) in repairs {
             self.busy.insert(node.id.clone());
             let (repairer, desired) = (self.repairer.clone(), Arc::clone(&desired));
@@ -156,6 +156,7 @@ impl RepairTasks {
                 (node.id, desired.cluster.version, outcome)
             });
         }
+        Ok(())
     }
 }
 

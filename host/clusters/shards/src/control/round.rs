@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::{LostRace, Stored};
 use portolan_consensus::{Revision, Worker};
-use portolan_engine::NodeId;
+use portolan_engine::{NodeError, NodeId};
 use portolan_types::now_ms;
 use tokio::sync::{Notify, OnceCell};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::confirmations::Confirmations;
@@ -54,6 +54,8 @@ pub(super) struct Rounds<'a> {
     store: &'a ClusterStore,
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
+    /// Notified by each round that sees a blank server at a node's address.
+    has_blank_server: &'a Notify,
     health: ProbeHistory,
     files: FileTracker,
     marker: Marker,
@@ -91,6 +93,7 @@ impl<'a> Rounds<'a> {
         store: &'a ClusterStore,
         nodes: &'a Nodes,
         cluster_ref: &'a ClusterRef,
+        has_blank_server: &'a Notify,
     ) -> Self {
         let (holder, wake_up) = (ReplicaHolds::new(nodes.clone()), Arc::new(Notify::new()));
         Self {
@@ -117,6 +120,7 @@ impl<'a> Rounds<'a> {
             store,
             nodes,
             cluster_ref,
+            has_blank_server,
             holder,
             wake_up,
         }
@@ -124,9 +128,23 @@ impl<'a> Rounds<'a> {
 
     /// Runs probe rounds until the cluster is deleted or the leader's `term` ends.
     pub(super) async fn run(mut self, term: &CancellationToken, worker: &Worker) {
-        let mut readings =
-            StoredReadings::recall(self.store, self.cluster_ref, &mut self.health, &mut self.files)
-                .await;
+        // Without the stored readings, a master that has restarted with less data would be trusted.
+        let mut readings = loop {
+            match StoredReadings::recall(
+                self.store,
+                self.cluster_ref,
+                &mut self.health,
+                &mut self.files,
+            )
+            .await
+            {
+                Ok(readings) => break readings,
+                Err(error) => worker.failed(error),
+            }
+            if term.run_until_cancelled(sleep(LOOK_AT_STORE)).await.is_none() {
+                return;
+            }
+        };
         let mut options = ShardsOptions::clone(&self.nodes.options);
         while !term.is_cancelled() {
             let began = Instant::now();
@@ -311,11 +329,14 @@ impl<'a> Rounds<'a> {
         // Update the tasks that hold connections to the masters before sending any repair command. Those tasks block
         // the writes of a replaced master, which must happen before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
-        self.repairs.start(&stored.document, plan.repairs, began).await;
+        result = result.and(self.repairs.start(&stored.document, plan.repairs, began).await);
         if observation.is_settled && stored.document.version == probed.document.version {
             let (place, probes) =
                 ((self.nodes, self.cluster_ref), (&stored.document, &*observation.seen));
             self.marker.tend(place, probes, &self.health, &mut self.files);
+        }
+        if observation.seen.iter().any(|it| it.as_ref().is_err_and(NodeError::is_blank_server)) {
+            self.has_blank_server.notify_one();
         }
         self.known = Some(stored);
         let events = self.health.take_events();
@@ -451,7 +472,7 @@ impl<'a> Rounds<'a> {
             self.health.record_accepted(master);
         }
         holds.pending.append(&mut self.holder.holds().pending);
-        let moving = self.store.under_way(self.cluster_ref).await;
+        let moving = self.store.under_way(self.cluster_ref).await?;
         let Some(stored) = self.current().await? else {
             return Ok(None);
         };

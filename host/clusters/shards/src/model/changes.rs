@@ -233,6 +233,33 @@ impl Cluster {
         Ok(node)
     }
 
+    /// Puts an empty server in the place of a replica that is gone. What an operator has said about that node still holds.
+    pub(crate) fn renew_replica(&mut self, id: &NodeId, new: NewNode) -> Result<(), ShardsError> {
+        let (index, _) = self.find_node(id.as_str())?;
+        let at = self.shards[index].nodes.iter().take_while(|it| it.id != *id).count();
+        let Node { placement, found_at, is_drained, evacuation, .. } =
+            self.remove_node(index, id)?;
+        let node =
+            Node { placement, found_at, is_drained, evacuation, ..Node::new(new, Role::Slave) };
+        self.shards[index].nodes.insert(at, node);
+        Ok(())
+    }
+
+    /// Gives a shard's slots to empty servers, of which the first is the master, and forgets its nodes and its data.
+    pub(crate) fn renew_shard(&mut self, index: usize, nodes: Vec<NewNode>) {
+        self.version = self.next_version();
+        let old = std::mem::replace(&mut self.shards[index], new_shard(nodes, self.version));
+        let shard = &mut self.shards[index];
+        (shard.id, shard.slots, shard.traits) = (old.id, old.slots, old.traits);
+        for node in &mut shard.nodes {
+            if let Some(old) = old.nodes.iter().find(|it| it.addr == node.addr) {
+                (node.placement, node.found_at) = (old.placement.clone(), old.found_at.clone());
+            }
+        }
+        self.note_removed(old.nodes.into_iter().map(|node| node.id));
+        self.forget_returned();
+    }
+
     /// Moves a replica to the shard with the id `to`. It has to drop its data and take a full copy there.
     pub fn reassign_replica(&mut self, id: &NodeId, to: u64) -> Result<(), ShardsError> {
         let (from, _) = self.find_node(id.as_str())?;

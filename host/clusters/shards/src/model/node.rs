@@ -105,6 +105,12 @@ impl Node {
         self.outage == Some(Outage::Down)
     }
 
+    /// Whether an operator means this node by an id or an address.
+    pub(crate) fn is_named(&self, id_or_address: &str) -> bool {
+        self.id.as_str() == id_or_address
+            || id_or_address.parse::<NodeAddr>().is_ok_and(|it| it == self.addr)
+    }
+
     /// The node's site: the one that the operator has named, or else the one found from its address.
     pub fn site(&self) -> Option<&str> {
         self.placement.site.as_deref().or(self.found_at.as_deref())

@@ -48,7 +48,9 @@ impl Nodes {
     /// masters. If a check was made, no client has waited since before it.
     pub(crate) async fn free_forgotten_clients(&self, cluster_ref: &ClusterRef) {
         let mut ends = BTreeMap::new();
-        for job in self.store.jobs(cluster_ref).await.into_iter().filter(|it| !it.slot_only) {
+        for job in
+            self.store.jobs(cluster_ref).await.into_iter().flatten().filter(|it| !it.slot_only)
+        {
             if let Some((source, at_ms)) = job.source.zip(job.ended_at_ms) {
                 let last = ends.entry(source).or_insert(at_ms);
                 *last = at_ms.max(*last);

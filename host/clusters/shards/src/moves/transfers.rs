@@ -35,7 +35,7 @@ impl Nodes {
         cluster: &Cluster,
         master: &Node,
     ) -> Result<Vec<(Job, Transfer)>, ShardsError> {
-        let jobs = self.store.jobs(cluster_ref).await;
+        let jobs = self.store.jobs(cluster_ref).await?;
         let ours = jobs
             .into_iter()
             .filter(|job| job.phase.is_in_transit() && !cluster.uses_gossip())

@@ -22,7 +22,6 @@ use portolan_engine::{
 use portolan_types::{Message, message};
 
 use super::Nodes;
-use super::provenance::Doubt;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, Node, Rival};
@@ -438,7 +437,7 @@ impl Door<'_> {
         let probe = engine.probe(&access).await?;
         let access = pinned(access, &probe);
         let error = self.nodes.identified(self.cluster, node, Ok(probe)).await.err();
-        let doubt = error.as_ref().and_then(Doubt::of);
+        let doubt = error.as_ref().and_then(NodeError::doubt);
         Ok(doubt.filter(|it| it.calls_for_quarantine()).map(|_| access))
     }
 

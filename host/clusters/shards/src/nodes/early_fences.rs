@@ -46,7 +46,8 @@ impl Nodes {
         let Some(order) = order.filter(|it| !it.initialized()) else {
             return;
         };
-        let desired = self.desired(cluster_ref, cluster).await;
+        // The next round orders the fence again.
+        let Ok(desired) = self.desired(cluster_ref, cluster).await else { return };
         // Do not fence a Kvrocks migration source: it would delete the keys that it has sent, and they may still be
         // needed.
         if cluster.uses_gossip() || !desired.is_at_source(id) {

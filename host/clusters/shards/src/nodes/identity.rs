@@ -1,7 +1,7 @@
 //! Checks that the server at a node's address is the expected node, by its id. The address alone is not enough: a
 //! server that was emptied and restarted answers at the same address, and its replicas would copy its empty data.
 
-use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, check_identity};
+use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, Stranger, check_identity};
 use portolan_types::{Message, message};
 
 use super::Nodes;
@@ -23,10 +23,15 @@ pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> Pro
         return Ok(probe);
     }
     match &probe.id {
+        Some(id)
+            if *id != node.id && probe.is_alone && probe.is_empty() && probe.is_cluster_down =>
+        {
+            Err(NodeError::Stranger(Stranger::Blank))
+        }
         // A different node id is an error only if the node is in a cluster. A node outside any cluster will take
         // whatever id Portolan gives it.
         Some(id) if *id != node.id && probe.cluster_state != ClusterState::Outside => {
-            Err(NodeError::Stranger(message!(
+            Err(NodeError::stranger(message!(
                 "cluster-node-answers-address-not-remove",
                 "the node {id} answers at its address, not {node_id}; remove it here, and add what runs there now \
                  as a new node",
@@ -71,7 +76,7 @@ impl Nodes {
         for ((index, node), seen) in cluster.nodes().zip(seen) {
             let reason = gone.iter().find(|(at, _)| *at == index);
             if let (Role::Master, Some((_, reason))) = (node.role, reason) {
-                *seen = Err(NodeError::Stranger(reason.clone()));
+                *seen = Err(NodeError::stranger(reason.clone()));
             }
         }
     }

@@ -19,7 +19,7 @@ impl Nodes {
     ) -> Vec<Unreached> {
         let rest = &self.desired(cluster_ref, cluster).await;
         let gone = nodes.into_iter().map(|node| async move {
-            match self.detach(node, rest).await {
+            match async { self.detach(node, rest.as_ref().map_err(Clone::clone)?).await }.await {
                 // If a different server now answers at the node's address, the node no longer exists. Leave that server
                 // alone.
                 Ok(()) | Err(ShardsError::Node { error: NodeError::Stranger(_), .. }) => None,

@@ -22,8 +22,15 @@ impl Node {
         names
     }
 
+    /// Whether the node's next topology overwrites or restores a setting.
+    pub(crate) fn has_setting_to_change(&self, cluster: &Cluster) -> bool {
+        let lacks_some =
+            !self.originals.is_empty() && !self.unrecorded_settings(cluster).is_empty();
+        lacks_some || self.has_setting_to_restore(cluster)
+    }
+
     /// Whether the store holds the original value of a setting that Portolan no longer needs to override.
-    pub(crate) fn has_setting_to_restore(&self, cluster: &Cluster) -> bool {
+    fn has_setting_to_restore(&self, cluster: &Cluster) -> bool {
         self.originals.keys().any(|name| !kept_settings(cluster).contains(&name.as_str()))
     }
 }

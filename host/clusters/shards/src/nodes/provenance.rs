@@ -6,8 +6,7 @@
 
 mod evidence;
 
-use portolan_engine::{ClusterState, NodeError, Probe, Role};
-use portolan_types::{Message, message};
+use portolan_engine::{ClusterState, Doubt, NodeError, Probe, Role, Stranger};
 
 use self::evidence::Candidate;
 pub(crate) use self::evidence::log_mark;
@@ -61,66 +60,6 @@ fn identify(evidence: Evidence) -> Identity {
     }
 }
 
-/// Why a server waits for an operator before it counts as the node at its address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Doubt {
-    Foreign,
-    Unknown,
-    /// The server is the node, but somebody has replaced its files.
-    Restored,
-    /// Like `Unknown`, for a server in quarantine.
-    UnknownAndReadOnly,
-    /// Like `Restored`, for a server in quarantine.
-    RestoredAndReadOnly,
-}
-
-impl Doubt {
-    /// The doubt that a failed probe stands for.
-    pub(crate) fn of(error: &NodeError) -> Option<Self> {
-        use Doubt::{Foreign, Restored, RestoredAndReadOnly, Unknown, UnknownAndReadOnly};
-        let NodeError::Stranger(reason) = error else {
-            return None;
-        };
-        let all = [Foreign, Unknown, Restored, UnknownAndReadOnly, RestoredAndReadOnly];
-        all.into_iter().find(|it| it.reason() == *reason)
-    }
-
-    /// Whether the server may be ours, and still takes writes.
-    pub(crate) fn calls_for_quarantine(self) -> bool {
-        matches!(self, Self::Unknown | Self::Restored)
-    }
-
-    pub(crate) fn error(self) -> NodeError {
-        NodeError::Stranger(self.reason())
-    }
-
-    fn reason(self) -> Message {
-        match self {
-            Self::Foreign => message!(
-                "cluster-server-with-other-data",
-                "a server with other data answers at its address, and is left alone; clients may be writing to it"
-            ),
-            Self::Unknown => message!(
-                "cluster-server-with-unknown-data",
-                "a server with data of unknown history answers at its address; clients may be writing to it"
-            ),
-            Self::Restored => message!(
-                "cluster-server-with-restored-data",
-                "it has started from other files than it had written, as after a restore"
-            ),
-            Self::UnknownAndReadOnly => message!(
-                "cluster-unknown-server-is-read-only",
-                "a server with data of unknown history answers at its address; it was made read-only, and keeps its data"
-            ),
-            Self::RestoredAndReadOnly => message!(
-                "cluster-restored-server-is-read-only",
-                "it has started from other files than it had written, as after a restore; it was made read-only, and keeps \
-                 its data"
-            ),
-        }
-    }
-}
-
 /// Whether a probe can give rise to a [`Doubt`]. Most do not, and need no further question.
 pub(super) fn may_be_in_doubt(cluster: &Cluster, node: &Node, probe: &Probe) -> bool {
     let is_adopted = node.adopted.is_some() && node.adopted == probe.process;
@@ -145,7 +84,7 @@ impl Nodes {
         node: &Node,
         probe: &Probe,
     ) -> Result<(), NodeError> {
-        let candidate = Candidate::new(self, cluster, node, probe).await;
+        let candidate = Candidate::new(self, cluster, node, probe).await?;
         let is_known = probe.cluster_state != ClusterState::Outside || candidate.is_known_process();
         let identity =
             if is_known { Identity::Ours } else { identify(candidate.evidence().await?) };
@@ -161,7 +100,7 @@ impl Nodes {
             (Identity::Unknown, false) => Doubt::Unknown,
             (Identity::Foreign, false) => Doubt::Foreign,
         };
-        Err(doubt.error())
+        Err(NodeError::Stranger(Stranger::Doubted(doubt)))
     }
 
     /// Whether somebody has replaced the files of a node that has restarted.
@@ -171,7 +110,7 @@ impl Nodes {
         node: &Node,
         probe: &Probe,
     ) -> Result<bool, NodeError> {
-        Candidate::new(self, cluster, node, probe).await.is_restored().await
+        Candidate::new(self, cluster, node, probe).await?.is_restored().await
     }
 }
 
@@ -211,13 +150,5 @@ mod tests {
             Vec::from_iter(all_evidence().filter(|it| identify(*it) == Identity::Unknown));
         let [it] = unknown[..] else { panic!("{unknown:?}") };
         assert!(!it.lacks_due_proof && !it.ran_beside_node && !it.replicates_with_outsiders);
-    }
-
-    #[test]
-    fn a_doubt_is_read_from_its_error() {
-        for doubt in [Doubt::Foreign, Doubt::Unknown, Doubt::RestoredAndReadOnly] {
-            assert_eq!(Doubt::of(&doubt.error()), Some(doubt));
-        }
-        assert_eq!(Doubt::of(&NodeError::Stranger("another".into())), None);
     }
 }

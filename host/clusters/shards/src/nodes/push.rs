@@ -91,8 +91,8 @@ impl Nodes {
         &self,
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
-    ) -> DesiredTopology {
-        DesiredTopology::new(cluster.clone(), self.store.jobs(cluster_ref).await)
+    ) -> Result<DesiredTopology, ShardsError> {
+        Ok(DesiredTopology::new(cluster.clone(), self.store.jobs(cluster_ref).await?))
     }
 
     /// Sends the topology to all nodes in parallel, so an unreachable node does not delay the others.
@@ -114,9 +114,15 @@ impl Nodes {
         force: bool,
         is_selected: impl Fn(&Node) -> bool + Send,
     ) -> PushReport {
-        let desired = &self.desired(cluster_ref, cluster).await;
         let nodes = cluster.nodes().map(|(_, node)| node);
         let nodes = nodes.filter(|node| is_selected(node) && !cluster.is_watched);
+        let desired = &match self.desired(cluster_ref, cluster).await {
+            Ok(desired) => desired,
+            Err(error) => {
+                let failed = nodes.map(|node| Unreached::new(node, error.clone())).collect();
+                return PushReport { version: cluster.version, failed, ..PushReport::default() };
+            }
+        };
         let (appointed, others): (Vec<&Node>, Vec<&Node>) = nodes.partition(|it| it.is_appointed());
         let first = self.push_each(cluster_ref, desired, appointed, force).await;
         first.and(self.push_each(cluster_ref, desired, others, force).await)

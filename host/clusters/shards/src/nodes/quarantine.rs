@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use portolan_engine::{ClusterState, NodeError};
+use portolan_engine::{ClusterState, Doubt, NodeError};
+use portolan_types::ToMessage as _;
 use tokio::time::sleep;
 
 use super::Nodes;
-use super::provenance::Doubt;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 
@@ -37,6 +37,8 @@ impl Nodes {
         {
             Some((_, node)) => {
                 let desired = self.desired(cluster_ref, &stored.document).await;
+                let desired =
+                    desired.map_err(|error| NodeError::Unsupported(error.to_message()))?;
                 self.door(&stored.document).quarantine(node, &desired.topology).await
             }
             None => Ok(()),

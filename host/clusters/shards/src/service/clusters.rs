@@ -142,6 +142,7 @@ impl Provisioner {
             tls: self.nodes.secrets.tls(sealed_tls.as_ref())?,
             master: None,
             removed: vec![],
+            vacated: vec![],
             gets_slots: mode.is_sharded(),
         };
         let (kind, mut nodes) = self.inspector.new_nodes(&request.nodes, &admission).await?;
@@ -241,7 +242,7 @@ impl Provisioner {
             for key in keys::owned_keys(&stored.document).into_keys().chain(snapshots) {
                 txn = txn.delete(Space::Shards, key);
             }
-            let readings = Readings::load(&self.store, &cluster_ref).await;
+            let readings = Readings::load(&self.store, &cluster_ref).await?;
             self.store.commit(txn).await?;
             Ok::<_, ShardsError>((stored.document, readings))
         });

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::PushReport;
 use crate::control::{
     DataReading, Readings, candidate, given_up, is_barred, note_versions, peers_object,
-    taken_since_start, unchecked,
+    taken_since_start,
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
@@ -35,7 +35,7 @@ pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(10);
 /// The options of a manual failover.
 #[derive(Debug, Clone, Default)]
 pub struct FailoverRequest {
-    /// The id of the replica that takes over, or `None` for the replica with the most data.
+    /// The id or address of the replica that takes over, or `None` for the replica with the most data.
     pub preferred: Option<String>,
     /// Also replaces a master that does not answer, and gives up the writes that the replica lacks. A forced failover
     /// does not wait for migrations from or to the shard.
@@ -135,7 +135,7 @@ impl Failovers {
         let (replica, theirs) = match &request.preferred {
             Some(id) => preferred(shard, id)?,
             None => {
-                let known = Readings::load(&self.store, &cluster_ref).await.of(&master.id);
+                let known = Readings::load(&self.store, &cluster_ref).await?.of(&master.id);
                 chosen(shard, &views, known.as_ref(), gives_up_step)
                     .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?
             }
@@ -214,8 +214,10 @@ impl Failovers {
                         addr = replica.addr
                     )
                 });
-                if let Some(reason) =
-                    unchecked(&self.store, &cluster_ref, master, ours).await.or(held)
+                if let Some(reason) = Readings::load(&self.store, &cluster_ref)
+                    .await?
+                    .unchecked(master, ours)
+                    .or(held)
                 {
                     return Err(ShardsError::Conflict(message!(
                         "cluster-nothing-changed",
@@ -368,7 +370,7 @@ impl Failover<'_> {
     /// Replaces a master that is down, or has less data than the replica.
     async fn replace(self, theirs: &Probe, is_down: bool) -> Result<PushReport, ShardsError> {
         let Failovers { store, nodes } = self.failovers;
-        let known = Readings::load(store, self.cluster_ref).await.of(&self.master.id);
+        let known = Readings::load(store, self.cluster_ref).await?.of(&self.master.id);
         let (sequence, had) = (theirs.sequence, known.and_then(|it| it.goal_for(theirs)));
         // The keys of an unconfirmed step may have reached the master after it was last read.
         let had = had.filter(|had| !self.gives_up_step || *had > sequence);
@@ -420,7 +422,7 @@ impl Failover<'_> {
         let had = is_behind.then_some(Some(ours.sequence));
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
-            let desired = nodes.desired(self.cluster_ref, &after).await;
+            let desired = nodes.desired(self.cluster_ref, &after).await?;
             // Ignore a failure of the forced takeover. Sending the topology, which comes next, also tells the replica
             // to take over, and reports any error.
             let _ = nodes.door(&after).take_over(self.replica, &desired.topology).await;
@@ -577,13 +579,12 @@ pub(super) fn preferred<'a>(
     id: &str,
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let at = "preferred_node_id";
-    let id: NodeId = id.parse().map_err(ShardsError::invalid_name(at))?;
-    let (node, seen) = shard.node(&id).ok_or_else(|| {
+    let (node, seen) = shard.nodes().find(|(node, _)| node.is_named(id)).ok_or_else(|| {
         ShardsError::invalid(
             at,
             message!(
                 "cluster-no-node-shard-id",
-                "no node of shard {index} has the id {id}",
+                "no node of shard {index} has the id or address {id}",
                 index = shard.index
             ),
         )

@@ -58,7 +58,7 @@ impl Failovers {
     async fn await_first_copy(&self, cluster: &Cluster, shard: &Shard, preferred: Option<&str>) {
         let replicas = shard.nodes.iter().filter(|it| it.role == Role::Slave && !it.is_barred());
         let replicas =
-            Vec::from_iter(replicas.filter(|it| preferred.is_none_or(|id| it.id.as_str() == id)));
+            Vec::from_iter(replicas.filter(|it| preferred.is_none_or(|id| it.is_named(id))));
         let Some(master) = shard.master() else {
             return;
         };

@@ -180,7 +180,7 @@ impl Failover<'_> {
         before: &Probe,
     ) -> Result<(Probe, Probe), ShardsError> {
         let nodes = &self.failovers.nodes;
-        let desired = nodes.desired(self.cluster_ref, fenced).await;
+        let desired = nodes.desired(self.cluster_ref, fenced).await?;
         // Send the topology that blocks the master's writes, and check the effect by probing. The reply is unreliable:
         // a master with a full disk applies the topology but may return an error.
         let pushed = nodes.push(self.cluster_ref, &desired, self.master, false).await;

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Failovers;
 use super::failover::{Failover, FailoverRequest};
-use crate::control::unchecked;
+use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::model::{Cluster, Node, Outage};
 use crate::moves::Migrations;
@@ -154,7 +154,7 @@ async fn check_ready(
             addr = replica.addr
         )));
     }
-    match unchecked(&failovers.store, cluster_ref, master, &ours).await {
+    match Readings::load(&failovers.store, cluster_ref).await?.unchecked(master, &ours) {
         Some(reason) => Err(ShardsError::Unavailable(reason)),
         None => Ok((ours, theirs)),
     }

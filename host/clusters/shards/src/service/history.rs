@@ -7,13 +7,22 @@ use super::Inventory;
 use crate::error::ShardsError;
 use crate::events::{Event, EventKind};
 use crate::keys;
+use crate::names::ClusterRef;
 
 impl Inventory {
     /// The events of a cluster, oldest first.
     pub async fn events(&self, namespace: &str, name: &str) -> Result<Vec<Event>, ShardsError> {
         let (cluster_ref, _) = self.store.find(namespace, name).await?;
-        let key = keys::events(&cluster_ref);
-        let events = self.store.load::<Journal<EventKind>>(&key, Consistency::Linearizable).await?;
+        self.stored_events(&cluster_ref, Consistency::Linearizable).await
+    }
+
+    pub(super) async fn stored_events(
+        &self,
+        cluster_ref: &ClusterRef,
+        consistency: Consistency,
+    ) -> Result<Vec<Event>, ShardsError> {
+        let events =
+            self.store.load::<Journal<EventKind>>(&keys::events(cluster_ref), consistency).await?;
         Ok(events.map_or_else(Vec::new, |stored| stored.document.entries.into()))
     }
 

@@ -30,7 +30,9 @@ pub(super) struct Admission {
     pub(super) master: Option<NodeAddr>,
     /// The ids of the nodes that the cluster has lately removed. A server that returns with one of them gets a new id.
     pub(super) removed: Vec<NodeId>,
-    /// Whether the servers found a cluster. Redis needs `CLUSTER ADDSLOTSRANGE` for that.
+    /// The addresses of the nodes that the servers replace, which they may have.
+    pub(super) vacated: Vec<NodeAddr>,
+    /// Whether the servers get slots that nobody serves. Redis needs `CLUSTER ADDSLOTSRANGE` for that.
     pub(super) gets_slots: bool,
 }
 
@@ -95,7 +97,9 @@ impl Inspector {
                     "node {addr} is named twice"
                 )));
             }
-            self.check_free(&keys::address(&addr), &addr).await?;
+            if !expected.vacated.contains(&addr) {
+                self.check_free(&keys::address(&addr), &addr).await?;
+            }
             addrs.push(addr);
         }
         let found = addrs.iter().map(|addr| self.check_fit(addr, request, expected));

@@ -1,12 +1,14 @@
 //! Shows clusters, their shards and their nodes.
 
 use futures_util::future::join_all;
+use portolan_consensus::Consistency;
 use portolan_engine::{Role, SlotSet};
 use portolan_types::{Message, message};
 
 use super::replica_sets::unknown_replica;
 use super::{parse_cluster, parse_name};
 use crate::error::ShardsError;
+use crate::events::EventKind;
 use crate::model::Rival;
 use crate::model::{Cluster, Node, no_shard};
 use crate::moves::Job;
@@ -15,7 +17,9 @@ use crate::nodes::Nodes;
 use crate::nodes::subscribed_sentinels;
 use crate::probed::ProbeResult;
 use crate::store::ClusterStore;
-use crate::views::{CertificateUsage, CertificateView, ClusterView, NodeView, ShardView};
+use crate::views::{
+    CertificateUsage, CertificateView, ClusterView, NodeStatus, NodeView, ShardView,
+};
 
 /// Shows clusters and their nodes, and changes nothing.
 #[derive(Clone)]
@@ -63,7 +67,7 @@ impl Inventory {
         reveal: bool,
     ) -> Result<ClusterView, ShardsError> {
         let (mut view, cluster) = self.viewed(namespace, name, reveal).await?;
-        self.look(&parse_cluster(namespace, name, "cluster")?, &mut view, &cluster).await;
+        self.look(&parse_cluster(namespace, name, "cluster")?, &mut view, &cluster).await?;
         Ok(view)
     }
 
@@ -73,7 +77,7 @@ impl Inventory {
         cluster_ref: &ClusterRef,
         view: &mut ClusterView,
         cluster: &Cluster,
-    ) {
+    ) -> Result<(), ShardsError> {
         let seen = self.nodes.probe_all(cluster).await;
         for (view, shard) in view.shards.iter_mut().zip(cluster.probed(&seen)) {
             view.add_status(shard);
@@ -83,8 +87,9 @@ impl Inventory {
             node.failover_blockers.extend(self.nodes.blockers.of(cluster_ref, &node.id));
         }
         if cluster.uses_gossip() && !cluster.is_watched {
-            self.add_open_slots(cluster_ref, view, cluster, &seen).await;
+            self.add_open_slots(cluster_ref, view, cluster, &seen).await?;
         }
+        self.add_refusals(cluster_ref, view).await?;
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
         let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
         if let Some(tls) = &mut view.tls {
@@ -101,6 +106,31 @@ impl Inventory {
             view.warnings.push(message!("{addr} {text}", addr = master.addr));
             master.failover_blockers.push(text);
         }
+        Ok(())
+    }
+
+    /// Adds why the leader does not replace the masters that are down, if that is its last word on them.
+    async fn add_refusals(
+        &self,
+        cluster_ref: &ClusterRef,
+        view: &mut ClusterView,
+    ) -> Result<(), ShardsError> {
+        let is_down = |it: &&NodeView| {
+            it.role == Role::Master
+                && matches!(it.status, Some(NodeStatus::Down { .. } | NodeStatus::Loading))
+        };
+        if !view.shards.iter().flat_map(|it| &it.nodes).any(|it| is_down(&it)) {
+            return Ok(());
+        }
+        let events = self.stored_events(cluster_ref, Consistency::Stale).await?;
+        for shard in &mut view.shards {
+            let Some(master) = shard.nodes.iter().find(is_down) else { continue };
+            let last =
+                events.iter().rfind(|it| it.text.datum("addr") == Some(master.addr.as_str()));
+            shard.failover_refusal =
+                last.filter(|it| it.kind == EventKind::FailoverRefused).map(|it| it.text.clone());
+        }
+        Ok(())
     }
 
     /// Adds the half-moved slots that no migration is going to finish by itself.
@@ -110,13 +140,13 @@ impl Inventory {
         view: &mut ClusterView,
         cluster: &Cluster,
         seen: &[ProbeResult],
-    ) {
+    ) -> Result<(), ShardsError> {
         let pending = |jobs: &[Job]| {
             let jobs = jobs.iter().filter(|job| job.is_pending() && !job.is_stuck());
             SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
         };
         // Read the migration queue before and after asking the masters, because a migration may begin or end meanwhile.
-        let jobs = self.store.jobs(cluster_ref).await;
+        let jobs = self.store.jobs(cluster_ref).await?;
         let before = pending(&jobs);
         let asked = cluster.probed(seen).map(|shard| async move {
             let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;
@@ -132,10 +162,11 @@ impl Inventory {
                 half.slots.ranges().iter().for_each(|it| open[half.at].insert(*it));
             }
         }
-        let after = pending(&self.store.jobs(cluster_ref).await);
+        let after = pending(&self.store.jobs(cluster_ref).await?);
         for (view, open) in view.shards.iter_mut().zip(open) {
             view.open_slots = open.without(&before).without(&after);
         }
+        Ok(())
     }
 
     /// One shard of a cluster.

@@ -8,6 +8,7 @@ use portolan_engine::{NodeAddr, NodeError, NodeId, Role, check_identity};
 use portolan_types::{Message, ToMessage as _, message};
 
 use super::inspection::Admission;
+use super::lost_servers::replacements;
 use super::{NewNodes, Provisioner, PushReport};
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
@@ -25,7 +26,7 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.check_sharded()?;
-        let nodes = self.joining_nodes(&cluster, nodes).await?;
+        let nodes = self.joining_nodes(&cluster, nodes, &[]).await?;
         let mut push =
             self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone())).await?;
         push.warnings.extend(self.equip_new_shard(namespace, name, &nodes[0].id).await);
@@ -34,12 +35,18 @@ impl Provisioner {
 
     /// Copies the server-side functions (`FUNCTION LOAD`) of an existing master to a new shard's master, and returns
     /// warnings about other differences between the two. Failures are ignored, because each migration repeats this.
-    async fn equip_new_shard(&self, namespace: &str, name: &str, master: &NodeId) -> Vec<Message> {
+    pub(super) async fn equip_new_shard(
+        &self,
+        namespace: &str,
+        name: &str,
+        master: &NodeId,
+    ) -> Vec<Message> {
         let prepared = async {
             let cluster = self.store.find(namespace, name).await.ok()?.1.document;
             let mut serving = cluster.shards.iter().filter(|shard| !shard.slots.is_empty());
-            let source =
-                serving.find_map(|shard| shard.master().filter(|it| it.outage.is_none()))?;
+            let source = serving.find_map(|shard| {
+                shard.master().filter(|it| it.outage.is_none() && it.id != *master)
+            })?;
             let target = cluster.shard_of(master)?.master()?;
             self.nodes.prepare_target(&cluster, source, target).await.ok()
         };
@@ -93,7 +100,7 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.shard(index)?;
-        let mut nodes = self.joining_nodes(&cluster, node).await?;
+        let mut nodes = self.joining_nodes(&cluster, node, &[]).await?;
         let node = nodes.pop().ok_or_else(|| {
             ShardsError::invalid(
                 "addr",
@@ -104,11 +111,12 @@ impl Provisioner {
     }
 
     /// Checks nodes that are to join a cluster. If the request has no password and the nodes need one, the cluster's
-    /// credentials are tried.
-    async fn joining_nodes(
+    /// credentials are tried. They take the place of the nodes `lost`.
+    pub(super) async fn joining_nodes(
         &self,
         cluster: &Cluster,
         mut nodes: NewNodes,
+        lost: &[Node],
     ) -> Result<Vec<NewNode>, ShardsError> {
         if cluster.mode.is_sharded() {
             cluster.check_managed()?;
@@ -119,7 +127,8 @@ impl Provisioner {
             tls: self.nodes.secrets.tls(cluster.sealed_tls.as_ref())?,
             master: cluster.shard(0)?.master().map(|master| master.addr.clone()),
             removed: cluster.removed.iter().cloned().collect(),
-            gets_slots: false,
+            vacated: lost.iter().map(|it| it.addr.clone()).collect(),
+            gets_slots: lost.iter().any(|it| it.role == Role::Master),
         };
         let mut checked = self.inspector.new_nodes(&nodes, &admission).await;
         let needs_password =
@@ -147,8 +156,13 @@ impl Provisioner {
         index: usize,
         id: &str,
     ) -> Result<PushReport, ShardsError> {
-        let id: NodeId = id.parse().map_err(ShardsError::invalid_name("node id"))?;
-        self.change(namespace, name, |cluster| cluster.remove_node(index, &id).map(drop)).await
+        check_node_name(id)?;
+        self.change(namespace, name, |cluster| {
+            cluster.shard(index)?;
+            let id = cluster.find_node(id)?.1.id.clone();
+            cluster.remove_node(index, &id).map(drop)
+        })
+        .await
     }
 
     /// Changes the address of a node that has moved.
@@ -162,13 +176,11 @@ impl Provisioner {
         id: &str,
         addr: &str,
     ) -> Result<PushReport, ShardsError> {
-        let id: NodeId = id.parse().map_err(ShardsError::invalid_name("node id"))?;
+        check_node_name(id)?;
         let addr: NodeAddr = addr.parse().map_err(ShardsError::invalid_name("addr"))?;
         let cluster = self.store.find(namespace, name).await?.1.document;
-        let (_, node) = cluster
-            .nodes()
-            .find(|(_, node)| node.id == id)
-            .ok_or_else(|| ShardsError::NotFound(message!("cluster-node-id", "node {id}")))?;
+        let (_, node) = cluster.find_node(id)?;
+        let id = node.id.clone();
         let moved = Node { addr: addr.clone(), ..node.clone() };
         let probe = self.nodes.ask(&cluster, &moved).await;
         let probe = probe.map_err(ShardsError::node(&addr))?;
@@ -198,7 +210,7 @@ impl Provisioner {
 
     /// Changes a cluster and the addresses that are reserved for it. Then sends the topology to its nodes, and detaches
     /// removed ones.
-    async fn change(
+    pub(super) async fn change(
         &self,
         namespace: &str,
         name: &str,
@@ -276,10 +288,18 @@ impl Provisioner {
     }
 }
 
+/// Fails unless a text is a node's id or an address.
+fn check_node_name(text: &str) -> Result<(), ShardsError> {
+    match text.parse::<NodeAddr>() {
+        Ok(_) => Ok(()),
+        Err(_) => text.parse::<NodeId>().map(drop).map_err(ShardsError::invalid_name("node id")),
+    }
+}
+
 /// The events for shards and nodes that were added or removed.
 fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
     use EventKind::{NodeAdded, NodeRemoved, ShardAdded, ShardRemoved};
-    let mut events = vec![];
+    let mut events = replacements(before, after);
     let sides = [
         (after, before, "added", ShardAdded, NodeAdded),
         (before, after, "removed", ShardRemoved, NodeRemoved),
@@ -287,8 +307,11 @@ fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
     for (with, without, verb, of_shard, of_node) in sides {
         for (index, shard) in with.shards.iter().enumerate() {
             let other: Option<&Shard> = without.index_of(shard.id).map(|at| &without.shards[at]);
-            let is_there =
-                |node: &Node| other.is_some_and(|it| it.nodes.iter().any(|it| it.id == node.id));
+            let is_there = |node: &Node| {
+                other.is_some_and(|it| {
+                    it.nodes.iter().any(|it| it.addr == node.addr || it.id == node.id)
+                })
+            };
             let nodes = shard.nodes.iter().filter(|node| !is_there(node));
             let addrs: Vec<&str> = nodes.map(|node| node.addr.as_str()).collect();
             match other {

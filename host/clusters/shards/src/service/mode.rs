@@ -140,7 +140,7 @@ impl Provisioner {
     }
 
     async fn step_back(&self, cluster_ref: &ClusterRef) -> Result<PushReport, ShardsError> {
-        let readings = Readings::load(&self.store, cluster_ref).await;
+        let readings = Readings::load(&self.store, cluster_ref).await?;
         let managed = until_settled(|| async {
             let (stored, (_, queue)) =
                 tokio::try_join!(self.store.cluster(cluster_ref), self.store.queue(cluster_ref))?;

@@ -268,7 +268,7 @@ impl Inspector {
             Some(owner) => Err(ShardsError::Exists(message!(
                 "cluster-tag-node-if-configuration-file",
                 "{addr} has the tag of a node of {owner}; if its configuration file is a copy, remove `proc-title-template` \
-                 (Kvrocks: `migrate-pipeline-size`) from it and restart it",
+                 (Kvrocks: `migrate-pipeline-size` and `profiling-sample-record-threshold-ms`) from it and restart it",
                 owner = owner.document
             ))),
             None => Ok(true),

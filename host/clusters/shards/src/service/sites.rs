@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Failovers;
 use super::handover_batch::{HandoverReport, hand_over_all};
-use crate::control::{SiteLoss, stored_readings};
+use crate::control::{Readings, SiteLoss};
 use crate::error::ShardsError;
 use crate::evacuation::{Relocation, RelocationStep};
 use crate::group::DownVotes;
@@ -231,7 +231,7 @@ impl<'a> ClusterAtSites<'a> {
         let Failovers { store, nodes } = self.failovers;
         let seen = nodes.probe_all(cluster).await;
         let settings = nodes.failover_settings(cluster, &seen).await;
-        let stored = stored_readings(store, self.cluster_ref).await;
+        let stored = Readings::load(store, self.cluster_ref).await.unwrap_or_default().by_master();
         let last = nodes.last_answers.get(self.cluster_ref);
         NodeAnswers::new(cluster, seen, settings, |id| {
             let mut known = last.iter().flat_map(|it| &it.readings).chain(&stored);
@@ -245,7 +245,7 @@ impl<'a> ClusterAtSites<'a> {
         answers: &NodeAnswers,
         loss: SiteLoss<'_>,
     ) -> Vec<ShardOutlook> {
-        let moving = self.failovers.store.under_way(self.cluster_ref).await;
+        let moving = self.failovers.store.under_way(self.cluster_ref).await.unwrap_or_default();
         let options = self.failovers.nodes.options.with(&cluster.settings);
         loss.forecast(answers.survey(cluster), &answers.readings, &moving, &options)
     }

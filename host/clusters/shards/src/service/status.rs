@@ -95,7 +95,7 @@ impl Inventory {
             &self.nodes.secrets,
             false,
         )?;
-        self.look(cluster_ref, &mut view, &cluster).await;
+        self.look(cluster_ref, &mut view, &cluster).await?;
         let now_ms = now_ms();
         let mut schedule_stop = None;
         if let Some(schedule) = &cluster.automatic {

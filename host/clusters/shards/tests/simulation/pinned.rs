@@ -102,7 +102,7 @@ const REDIS: &[(Release, u64, &str, Story)] = &[
         &["the stranger gets", "a server with data of unknown history", "<- SLAVEOF 127.0.0.1 8"]),
     (Release::Redis7, 192, "a stalled master wakes just after the nodes have replaced it",
         &["$a: Stalled", "is elected", "+500 $a is mended", "$a went on as a master"]),
-    (Release::Redis7, 327, "only one of two replicas has copied a restarted master when it dies",
+    (Release::Redis7, 172, "only one of two replicas has copied a restarted master when it dies",
         &["$a, the master of shard 0, was restarted", "+2000 $b gets a full copy", "+2000 $a: Killed", "$b takes over shard 0 from $a"]),
     (Release::Redis7, 361, "a replica with a higher offset of an earlier history returns as the master dies",
         &["$a, the master of shard 0, was restarted", "$b gets a full copy", "$c is mended", "+500 $a is killed", "$b takes over shard 0 from $a"]),
@@ -171,9 +171,12 @@ fn scripted_orders_of_faults_lose_no_write_of_kvrocks_unreported() {
 /// These seeds have failed in situations that they no longer play, and that no story describes.
 #[test]
 fn seeds_that_have_failed_pass() {
-    for (release, seed) in
-        [(Release::Redis7, 197), (Release::Redis7, 8_451), (Release::Valkey8, 3_024)]
-    {
+    for (release, seed) in [
+        (Release::Redis7, 197),
+        (Release::Redis7, 327),
+        (Release::Redis7, 8_451),
+        (Release::Valkey8, 3_024),
+    ] {
         assert_eq!(redis::run(release, seed, None).failure, None, "{seed}");
     }
     for seed in [111, 165, 187, 336, 616, 2_262, 3_206, 4_068, 5_460] {

@@ -57,7 +57,10 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let nodes = nodes.flat_map(|(index, shard, node)| {
         let is_reported = node.role == Role::Master && shard.unwritable.is_some();
         let faults = [
-            down(name, node).filter(|_| !is_reported),
+            down(name, node).filter(|_| !is_reported).map(|(kind, text)| match node.role {
+                Role::Master => (kind, with_way_out(text, view, index)),
+                Role::Slave => (kind, text),
+            }),
             behind(node).or_else(|| lagging(node)),
             node.needs_resync.then(|| needs_resync(node)),
             blocked(node),
@@ -246,6 +249,25 @@ fn down(cluster: &str, node: &NodeView) -> Option<(TroubleKind, Message)> {
     Some((TroubleKind::NodeDown, text))
 }
 
+/// Adds to the trouble of a shard's master why it is not replaced, and what to do.
+fn with_way_out(text: Message, view: &ClusterView, index: usize) -> Message {
+    let shard = &view.shards[index];
+    let is_gone =
+        |it: &NodeView| matches!(it.status, Some(NodeStatus::Down { .. })) && !it.awaits_adoption;
+    match &shard.failover_refusal {
+        _ if shard.nodes.iter().all(is_gone) && view.mode.is_sharded() && !view.watched => {
+            let nodes = Vec::from_iter(shard.nodes.iter().map(|it| it.addr.as_str())).join(",");
+            message!(
+                "status-shard-is-lost",
+                "{text}. No node of shard {index} is left: start one with its data, or give the shard's keys up and its slots to \
+                 empty servers with `portolan shard set NS/NAME {index} --nodes {nodes} --accept-loss`"
+            )
+        }
+        Some(refusal) => message!("{text}; {refusal}"),
+        None => text,
+    }
+}
+
 fn behind(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let Some(NodeStatus::Behind(report)) = &node.status else {
         return None;
@@ -419,6 +441,7 @@ mod tests {
             traits: ShardTraits::default(),
             loss: None,
             unwritable: None,
+            failover_refusal: None,
             open_slots: Default::default(),
         };
         let view = json!({"name": "c", "version": 4, "engine": "kvrocks", "shards": [shard]});

@@ -120,7 +120,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 "cluster-copied-server-runs-master-place",
                 "{addr} has copied the server that runs in its master's place, and its own data is gone: \
                  restore the shard from a backup, or make this node the master as it is with \
-                 `portolan failover NS/NAME SHARD --force`, giving its id as `--to`",
+                 `portolan failover NS/NAME {index} --force --to {addr}`",
+                index = shard.index,
                 addr = node.addr
             );
             plan.events.push((EventKind::NeedsResync, text));
@@ -359,7 +360,7 @@ mod tests {
     #[test]
     fn a_replica_that_goes_back_under_a_foreign_master_counts_as_overwritten() {
         let cluster = cluster(1, 2);
-        let stranger = || Err(NodeError::Stranger("another".into()));
+        let stranger = || Err(NodeError::stranger("another".into()));
         let found = |master: ProbeResult, sequence: u64| {
             let seen = [master, says(ClusterState::Gossip, Role::Slave, sequence)];
             let found = findings(&cluster, &seen, |_| Some(4_411));

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE, WriteRefusal};
 use portolan_types::{Message, message};
@@ -21,6 +22,9 @@ const SAFE_MODE_ABOVE: usize = 10;
 const CATCH_UP_MS: u64 = 2_000;
 /// The highest sequence number that a node without data can have: some servers write one entry when they start.
 const NOTHING: u64 = 1;
+/// How long a master with files is awaited if its best replica had stopped getting its writes.
+pub(crate) const AWAIT_MASTER: Duration = Duration::from_secs(30);
+
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, seen)) = shard.master().filter(|(it, _)| !it.is_appointed()) else {
         return;
@@ -148,7 +152,7 @@ fn replace_absent(
     let unit = cluster.engine.unit_of_lag();
     let accept = message!(
         "cluster-bring-old-master-back-accept",
-        "bring the old master back, or accept the loss with `portolan failover NS/NAME SHARD --force`"
+        "bring the old master back, or accept the loss with `portolan failover NS/NAME {index} --force`"
     );
     // Waiting cannot bring back the writes of a cache whose process is gone.
     let is_gone = evidence.keeps_nothing && (evidence.has_ended || is_stranger);
@@ -173,6 +177,20 @@ fn replace_absent(
             "cluster-behind-may-lack-keys-slots",
             "{addr} is {lag} {unit} behind it, and may lack keys of the slots that are moving there: {accept}",
             addr = replica.addr
+        ));
+    }
+    let overdue =
+        health.due(&replica.id, &master.id).map_or(0, |it| it.saturating_sub(sequence)).min(lag);
+    let may_bring_them = most.is_some() && !evidence.keeps_nothing && !is_stranger;
+    if may_bring_them
+        && overdue >= shortest_write(cluster.engine)
+        && health.silence(&master.id) < AWAIT_MASTER
+    {
+        return Err(message!(
+            "cluster-master-is-awaited",
+            "{addr} lacks {lag} {unit} that are in the master's files, so the master has {seconds} s to return: {accept}",
+            addr = replica.addr,
+            seconds = AWAIT_MASTER.as_secs()
         ));
     }
     let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
@@ -311,6 +329,11 @@ pub(super) fn master_had<'a>(
     known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
+/// By how much a write advances the sequence number at least.
+pub(crate) fn shortest_write(kind: EngineKind) -> u64 {
+    if kind == EngineKind::Redis { SHORTEST_WRITE } else { 1 }
+}
+
 /// Describes how much data a failover loses, given the old master's last known sequence number `had`. Returns the
 /// closing words for the failover event's message and, if writes are lost, a separate event that counts them.
 pub(crate) fn given_up(
@@ -320,7 +343,7 @@ pub(crate) fn given_up(
     sequence: u64,
 ) -> (Message, Option<NewEvent>) {
     let unit = kind.unit_of_lag();
-    let least = if kind == EngineKind::Redis { SHORTEST_WRITE } else { 1 };
+    let least = shortest_write(kind);
     let lost =
         had.map(|had| had.saturating_sub(sequence)).map(|it| if it < least { 0 } else { it });
     let text = match lost {
@@ -391,7 +414,7 @@ fn candidate_among<'a>(
              with its data: to promote it all the same, name it with `--to` (`\"preferred_node_id\"`)", addr = node.addr),
         None if shard.replicas().next().is_none() => message!("cluster-shard-no-replica", "shard {index} has no replica: add one"),
         None => message!("cluster-no-replica-shard-answers-follows", "no replica of shard {index} answers, follows the master and was ever seen with its data, \
-             migrated slots included: start the master again, or give up what only it has with `portolan failover NS/NAME SHARD --force --to NODE_ID`"),
+             migrated slots included: start the master again, or give up what only it has with `portolan failover NS/NAME {index} --force --to HOST:PORT`"),
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use portolan_engine::{ClusterState, NodeId, Probe, Role};
+use portolan_engine::{ClusterState, Doubt, NodeId, Probe, Role};
 use portolan_types::{Joined as _, Message, message};
 
 use super::data::was_replaced;
@@ -12,7 +12,6 @@ use super::treatment::{self, Care, Restraint};
 use super::{RoundInputs, RoundPlan};
 use crate::events::EventKind;
 use crate::model::{Cluster, Node, Rival, Shard};
-use crate::nodes::Doubt;
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been healthy before a replica's own data is replaced by a full copy.
@@ -161,7 +160,7 @@ impl Patient<'_> {
     /// The quarantine for a server that may be ours. The shard's master never gets one, because no other node would take
     /// its writes.
     fn quarantine(self) -> Option<Repair> {
-        let doubt = Doubt::of(self.seen.as_ref().err()?).filter(|it| it.calls_for_quarantine())?;
+        let doubt = self.seen.as_ref().err()?.doubt().filter(|it| it.calls_for_quarantine())?;
         // In cluster mode, an unknown server has no topology, and so serves no client.
         let is_second = (doubt == Doubt::Restored || !self.shard.cluster.mode.is_sharded())
             && self.shard.shard.announced_master().is_some_and(|it| it.id != self.node.id)
@@ -185,7 +184,7 @@ impl Patient<'_> {
             Need::Nothing if care < Care::Release => None,
             Need::Nothing if is_held => Some(Repair::Release),
             Need::Nothing if is_withholding => Some(Repair::Withhold(false)),
-            Need::Nothing if node.has_setting_to_restore(shard.cluster) => {
+            Need::Nothing if node.has_setting_to_change(shard.cluster) => {
                 Some(Repair::Push(probe.cluster_state))
             }
             Need::Nothing => (care == Care::Copy && is_due_for_resync(inputs, shard, node, probe))

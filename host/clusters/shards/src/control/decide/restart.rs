@@ -21,8 +21,8 @@ use portolan_types::{Message, message};
 use self::ahead::{
     ReplicaAhead, has_its_writes, lost_since, lost_since_takeover, replica_ahead, restarted,
 };
-use self::lineage::Amount;
 pub(crate) use self::lineage::Restarted;
+use self::lineage::{Amount, IN_DOUBT};
 pub(crate) use self::replace::taken_since_start;
 use super::{RoundInputs, RoundPlan, latecomer};
 use crate::control::health::{DataReading, ProbeHistory};
@@ -152,6 +152,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                     "cluster-master-restarted-from-other-files",
                     "{addr}, the master of shard {index}, was restarted from other files than it had written, as after a restore, and stays"
                 ),
+                true if !restart.has_witness() => message!(
+                    "cluster-master-restarted-without-witness",
+                    "{addr}, the master of shard {index}, was restarted; nothing is missing of what Portolan last saw, and no \
+                     replica can show whether later writes are"
+                ),
                 true => message!(
                     "cluster-master-shard-restarted",
                     "{addr}, the master of shard {index}, was restarted; it has all writes that were seen \
@@ -236,9 +241,33 @@ impl<'a> Restart<'a> {
         } else if let Some(amount) = self.missing() {
             self.keeper()
                 .map_or(Verdict::Lost(amount), |keeper| Verdict::AwaitKeeper(keeper, amount))
+        } else if self.has_overwritten_witnesses() {
+            Verdict::Lost(IN_DOUBT)
         } else {
             Verdict::Whole
         }
+    }
+
+    /// Whether a replica has made a full copy of the restarted master, and so no longer shows what it had before.
+    fn is_copied_by(&self, replica: &Probe) -> bool {
+        match replica.lineage.as_ref().zip(self.probe.lineage.as_ref()) {
+            // A replica that was level with the master's snapshot has continued, and names its former history.
+            Some((theirs, ours)) => theirs.id == ours.id && theirs.parent.is_none(),
+            None => replica.is_linked,
+        }
+    }
+
+    /// Whether a replica shows how far the master had come when its process ended. Its last probe may be much older.
+    fn has_witness(&self) -> bool {
+        self.shard.copies().any(|(_, it)| !self.is_copied_by(it))
+    }
+
+    /// Whether the replicas could not continue from the master's snapshot, and have copied it before they were held.
+    fn has_overwritten_witnesses(&self) -> bool {
+        self.known.is_some()
+            && self.probe.lineage.as_ref().is_some_and(|it| !it.is_logged)
+            && self.shard.copies().next().is_some()
+            && !self.has_witness()
     }
 
     /// The largest data loss of the restarted master that any of the evidence shows.
@@ -307,6 +336,14 @@ impl<'a> Restart<'a> {
     }
 
     fn why_lost(&self) -> Message {
+        if self.missing().is_none() {
+            return message!(
+                "cluster-replicas-copied-snapshot",
+                "its master {addr} was restarted without what it had taken since its last snapshot, and its replicas copied it \
+                 before Portolan could hold them",
+                addr = self.master.addr
+            );
+        }
         let silent = self.shard.replicas().find(|(node, seen)| node.has_synced && seen.is_err());
         let rest = match (self.witnesses.first(), silent) {
             (Some(witness), _) => message!(

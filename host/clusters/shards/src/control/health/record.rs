@@ -255,8 +255,13 @@ impl ProbeHistory {
             (probe.role == Role::Master && self.is_trusted(&master.id, probe)).then_some(probe)
         });
         let refuses = master.map(|probe| probe.write_refusal.is_some());
+        let before = shard.master().and_then(|(master, _)| self.sequence_before(&master.id));
         for (node, seen) in shard.nodes() {
             let health = self.nodes.entry(node.id.clone()).or_default();
+            if let Some(master) = master {
+                let is_unlinked = seen.as_ref().is_ok_and(|it| !it.is_linked);
+                health.due = if is_unlinked { Some(master.written()) } else { before };
+            }
             let is_master = node.role == Role::Master;
             let is_apart = !is_master && !seen.as_ref().is_ok_and(|probe| probe.is_linked);
             health.appointed.note(node.is_appointed(), self.now, spacing);

@@ -65,7 +65,7 @@ impl Mover<'_> {
             && cluster.uses_gossip()
             && self.nodes.open_slots(cluster, target).await.overlaps(job.slots)
         {
-            let desired = self.nodes.desired(self.cluster_ref, cluster).await;
+            let desired = self.nodes.desired(self.cluster_ref, cluster).await.map_err(failed)?;
             self.nodes.push(self.cluster_ref, &desired, target, false).await.map_err(failed)?;
         }
         if !job.has_turn

@@ -5,7 +5,7 @@ use portolan_engine::{
     Arrival, Depth, Emptied, Method, MigrationState, NodeError, Report, Role, Sent, SlotSet,
     StepTerms, Transfer,
 };
-use portolan_types::Message;
+use portolan_types::{Message, ToMessage as _};
 use tokio::time::Instant;
 
 use super::Mover;
@@ -52,8 +52,10 @@ impl Mover<'_> {
             access.process = end.probe.as_ref().ok().and_then(|it| it.process.clone());
         }
         let Some(step) = job.step() else {
-            let seen =
-                self.outset(job, cluster, (route, &transfer), (source, target), memory).await;
+            let jobs = self.store.jobs(self.cluster_ref).await?;
+            let seen = self
+                .outset((job, &jobs), cluster, (route, &transfer), (source, target), memory)
+                .await;
             return Ok((Observation::Outset(Box::new(seen)), Some(transfer)));
         };
         // An atomic report also shows a step that moves key by key.
@@ -99,9 +101,12 @@ impl Mover<'_> {
         let unchecked = probe.as_ref().ok().and_then(|probe| {
             let is_new =
                 cluster.shards[index].replaced.is_some() || master.was_restarted_since_added(probe);
-            match is_new && readings.of(&master.id).is_none() {
-                true => Some(changing_master(index)),
-                false => readings.unchecked(master, probe),
+            match &readings {
+                Err(error) => Some(error.to_message()),
+                Ok(readings) if is_new && readings.of(&master.id).is_none() => {
+                    Some(changing_master(index))
+                }
+                Ok(readings) => readings.unchecked(master, probe),
             }
         });
         let has_ended = match &probe {
@@ -116,17 +121,14 @@ impl Mover<'_> {
 
     async fn outset(
         &self,
-        job: &Job,
+        (job, jobs): (&Job, &[Job]),
         cluster: &Cluster,
         (route, transfer): (Route<'_>, &Transfer),
         (source, target): (End, End),
         memory: &Memory,
     ) -> Outset {
         let half_moved = async {
-            let halves = self
-                .nodes
-                .half_moved_slots(cluster, &self.store.jobs(self.cluster_ref).await)
-                .await;
+            let halves = self.nodes.half_moved_slots(cluster, jobs).await;
             Some(halves.iter().find_map(|it| it.obstacle(route.rest, route.to))?.1)
         };
         let copies = async {
@@ -197,8 +199,8 @@ impl Mover<'_> {
             self.nodes.log_digest(cluster, (route.source, probe.process.clone()), probe.sequence);
         Readings::load(self.store, self.cluster_ref)
             .await
-            .histories_of(cluster.shards[route.from].id)
-            .is_empty()
+            .ok()
+            .is_none_or(|it| it.histories_of(cluster.shards[route.from].id).is_empty())
             && digest.await.is_ok_and(|it| it.is_some())
     }
 

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{ClusterState, DataMark, Lineage, NodeError, Probe, Role};
+use portolan_types::message;
 use tokio::sync::OnceCell;
 
 use super::Evidence;
@@ -43,14 +44,25 @@ impl<'a> Candidate<'a> {
         cluster: &'a Cluster,
         node: &'a Node,
         probe: &'a Probe,
-    ) -> Self {
-        let key = keys::address(&node.addr);
-        let stored = match nodes.store.load::<ClusterRef>(&key, Consistency::Stale).await {
-            Ok(Some(owner)) => Readings::load(&nodes.store, &owner.document).await,
-            _ => Readings::default(),
+    ) -> Result<Self, NodeError> {
+        let stored = async {
+            match nodes
+                .store
+                .load::<ClusterRef>(&keys::address(&node.addr), Consistency::Stale)
+                .await?
+            {
+                Some(owner) => Readings::load(&nodes.store, &owner.document).await,
+                None => Ok(Readings::default()),
+            }
         };
+        let stored = stored.await.map_err(|error| {
+            NodeError::Unsupported(message!(
+                "cluster-cannot-be-identified",
+                "cannot be identified: {error}"
+            ))
+        })?;
         let (shard, mark, writes) = (cluster.shard_of(&node.id), OnceCell::new(), OnceCell::new());
-        Self { nodes, cluster, shard, node, probe, stored, mark, writes }
+        Ok(Self { nodes, cluster, shard, node, probe, stored, mark, writes })
     }
 
     /// Whether this very process has answered as the node before.

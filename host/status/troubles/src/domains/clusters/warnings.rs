@@ -21,6 +21,7 @@ pub(super) fn summarise<'a>(
         let (shown, count) = (alike.iter().take(SHOWN), alike.len());
         lines.extend(shown.map(|(cluster, warning)| {
             message!("status-cluster-cluster-warning", "cluster {cluster}: {warning}")
+                .filled(&[("NS/NAME", cluster)])
         }));
         if count > SHOWN {
             lines.push(message!("status-warnings-kind", "there are {count} warnings of that kind; `portolan status --json` has all, under `clusters`"));

@@ -18,7 +18,7 @@ use crate::control::health::DataReading;
 /// missing, but the amount is unknown.
 pub(super) type Amount = (u64, DataUnit);
 
-const IN_DOUBT: Amount = (0, DataUnit::Writes);
+pub(super) const IN_DOUBT: Amount = (0, DataUnit::Writes);
 
 /// The evidence about a restarted Redis or Valkey master.
 #[derive(Clone, Copy)]
