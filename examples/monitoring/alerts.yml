@@ -347,7 +347,7 @@ groups:
           runbook: docs/runbook.md#portolanclustercertificateending
 
       - alert: PortolanClusterUneven
-        expr: max by (job, kind) (portolan_trouble{kind=~"spread-needed|balancing-stopped"}) > 0
+        expr: max by (job, kind) (portolan_trouble{kind=~"spread-needed|no-replica|balancing-stopped"}) > 0
         for: 30m
         labels: {severity: info}
         annotations:

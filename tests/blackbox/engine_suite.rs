@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use async_trait::async_trait;
 use portolan_engine::suite::Stage;
 use portolan_engine::{
-    EngineCommands, EngineKind, NodeAccess, Role, SlotSet, Topology, TopologyNode,
+    EngineCommands, EngineKind, NodeAccess, Permit, PushMode, Role, SlotSet, Topology, TopologyNode,
 };
 use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, RespClient};
 use tokio::sync::Mutex;
@@ -109,7 +109,7 @@ async fn fences_that_overtake_one_another_keep_the_settings_of_the_operator() {
             let engine = portolan_engine::Redis::new("suite");
             for _ in 0..300 {
                 engine.fence(node).await.unwrap();
-                engine.release(node, topology).await.unwrap();
+                engine.release(&Permit::by_consent(node), topology).await.unwrap();
             }
         };
         tokio::join!(fence_and_lift(), fence_and_lift(), fence_and_lift());
@@ -140,7 +140,15 @@ async fn a_handshake_without_an_answer_is_called_off() {
             });
         }
         let (engine, node) = (portolan_engine::Redis::new("suite"), access(&servers[0].addr()));
-        engine.push(&node, &topology.members[0].id, &topology, false).await.unwrap();
+        engine
+            .push(
+                &node,
+                &topology.members[0].id,
+                &topology,
+                PushMode { force: false, permit: Some(&Permit::by_consent(&node)) },
+            )
+            .await
+            .unwrap();
         assert!(servers[0].call(&["INFO", "commandstats"]).await.text().contains("cluster|meet"));
         let known = servers[0].call(&["CLUSTER", "NODES"]).await.text();
         assert_eq!(known.trim().lines().count(), 1, "{known}");

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_engine::{
-    Engine, EngineCommands, NodeAccess, NodeError, NodeId, Pushed, Redis, ReplicaHistory, Role,
-    Topology,
+    Engine, EngineCommands, NodeAccess, NodeError, NodeId, Permit, PushMode, Pushed, Redis,
+    ReplicaHistory, Role, Topology,
 };
 use portolan_tests::{
     Flavour, Network, RedisOptions, RedisServer, Resp, eventually, eventually_within,
@@ -72,7 +72,9 @@ impl Shard {
         force: bool,
     ) -> Result<Pushed, NodeError> {
         let (node, id) = (access(&self.servers[place]), &self.ids[place]);
-        self.engine.push(&node, id, topology, force).await
+        self.engine
+            .push(&node, id, topology, PushMode { force, permit: Some(&Permit::by_consent(&node)) })
+            .await
     }
 
     /// Waits until the first node is the master again: nodes that have failed over a moment ago may take

@@ -56,7 +56,7 @@ impl<'a> Remedy<'a> {
 
     /// Runs the command, and waits until the trouble has ended. Returns what the command printed.
     pub(crate) async fn works(self) -> String {
-        let shell = [("PORTOLAN_SERVER".to_owned(), self.member.address())];
+        let shell = [("PORTOLAN_SERVER".to_owned(), format!("http://{}", self.member.address()))];
         self.works_in(&shell).await
     }
 

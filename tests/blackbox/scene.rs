@@ -306,10 +306,17 @@ impl Scene {
         .await
     }
 
-    /// Waits until there is no trouble. Whether a site could be lost is evaluated later, and does not count.
+    /// Waits until there is no trouble. Whether a site could be lost is evaluated later, and does not count. Nor does
+    /// a shard that the story has given no replica.
     pub(crate) async fn is_calm(&self) {
         self.until("there is no trouble", async || match self.all_troubles().await {
-            troubles if troubles.iter().all(|it| it["kind"] == "site-at-risk") => Ok(()),
+            troubles
+                if troubles
+                    .iter()
+                    .all(|it| it["kind"] == "site-at-risk" || it["kind"] == "no-replica") =>
+            {
+                Ok(())
+            }
             troubles => Err(json!(troubles).to_string()),
         })
         .await;
@@ -365,7 +372,7 @@ impl Scene {
 pub(crate) async fn portolan(group: &Cluster, line: &str) -> String {
     let mut command = Command::new(binary());
     command.env_clear().args(line.split(' '));
-    command.env("PORTOLAN_SERVER", group.members[0].address());
+    command.env("PORTOLAN_SERVER", format!("http://{}", group.members[0].address()));
     let output = command.output().await.unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success(), "{line}: {printed}");

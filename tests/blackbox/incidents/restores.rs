@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, needs_kvrocks};
+use portolan_tests::{Flavour, RedisOptions, hash_slot, needs_kvrocks};
 use portolan_types::TroubleKind::WritesLost;
 
 use crate::remedies::Remedy;
@@ -193,4 +193,84 @@ async fn the_data_of_a_linked_replica_cannot_win() {
     let below = format!("/nodes/{}/adopt", scene.nodes[1].addr());
     let refusal = scene.answers(409, "POST", &below, serde_json::json!({"keep_data": true})).await;
     assert!(refusal.body.contains("put it on the master"), "{}", refusal.body);
+}
+
+/// Restores both masters of a cluster from snapshots that are older than a migration. Returns what the last consent has said.
+async fn restored_from_before_a_move(flavour: Flavour) -> (Scene, String) {
+    let mut scene = Scene::new(&with_snapshots(RedisOptions::new(flavour)), 2, 1).await;
+    scene.write(6_000).await;
+    scene.probed().await;
+    let backups = [scene.nodes[0].back_up().await, scene.nodes[1].back_up().await];
+    let id = scene.migrate(serde_json::json!({"slot": "0-500", "target": 1})).await[0];
+    scene.job_is(id, "done").await;
+    scene.is_calm().await;
+    let mut said = String::new();
+    for (node, backup) in backups.iter().enumerate() {
+        scene.nodes[node].shut_down().await;
+        let table = scene.nodes[node].data().join("nodes.conf");
+        let current = std::fs::read(&table).unwrap();
+        scene.nodes[node].put_in_place(backup);
+        std::fs::write(table, current).unwrap();
+        scene.nodes[node].restart().await;
+        let consent = format!("/nodes/{}/adopt", scene.nodes[node].addr());
+        said =
+            scene.answers(200, "POST", &consent, serde_json::json!({"keep_data": true})).await.body;
+    }
+    for node in &scene.nodes {
+        let serves = async || {
+            Some(node.call(&["CLUSTER", "INFO"]).await.text())
+                .filter(|it| it.contains("state:ok"))
+                .ok_or(String::new())
+        };
+        scene.until("the cluster serves", serves).await;
+    }
+    (scene, said)
+}
+
+#[tokio::test]
+async fn keys_that_a_restore_has_hidden_return_to_their_owner() {
+    let (mut scene, _) = restored_from_before_a_move(Flavour::Redis7).await;
+    let remedy = Remedy::of(WritesLost, &scene.group.members[0], "--hidden-keys return").await;
+    // The servers alone leave it at that.
+    let hidden = scene.missing().await;
+    assert!(
+        hidden > 100 && remedy.message.contains(&format!("has {hidden} keys")),
+        "{hidden}: {}",
+        remedy.message
+    );
+    // A client writes one of them again, and its value stays.
+    let old =
+        scene.nodes[0].keys().await.into_iter().find(|it| hash_slot(it.as_bytes()) <= 500).unwrap();
+    scene.offer(1, &old, "newer").await.unwrap();
+    portolan(&scene.group, "shard set ns/c 0 --hidden-keys return").await;
+    assert_eq!(scene.missing().await, 0);
+    assert!(scene.told("resynced").await.contains(&format!("{} have gone", hidden - 1)));
+    portolan(&scene.group, "shard set ns/c 1 --accept-loss").await;
+    scene.is_calm().await;
+}
+
+#[tokio::test]
+async fn a_restore_names_the_slots_whose_keys_the_server_has_dropped() {
+    for flavour in [Flavour::Redis8, Flavour::Valkey9] {
+        let (scene, said) = restored_from_before_a_move(flavour).await;
+        assert!(scene.missing().await > 100, "{flavour}");
+        assert!(said.contains("keys of the slots 0-500"), "{flavour}: {said}");
+        assert!(scene.trouble("writes-lost").await.contains("keys of the slots 0-500"));
+    }
+}
+
+#[tokio::test]
+async fn stale_keys_of_a_slot_that_has_left_can_be_dropped() {
+    let mut scene = Scene::new(&with_snapshots(RedisOptions::new(Flavour::Redis7)), 2, 1).await;
+    scene.write(100).await;
+    assert_eq!(scene.nodes[0].call(&["SET", "{b}gone", "old"]).await.error(), None);
+    scene.nodes[0].call(&["SAVE"]).await;
+    let id = scene.migrate(serde_json::json!({"slot": "3300", "target": 1})).await[0];
+    scene.job_is(id, "done").await;
+    assert_eq!(scene.nodes[1].call(&["DEL", "{b}gone"]).await.number(), 1);
+    scene.nodes[0].restart().await;
+    Remedy::of(WritesLost, &scene.group.members[0], "--hidden-keys drop").await.works().await;
+    assert_eq!(scene.nodes[1].value("{b}gone").await, Ok(None));
+    assert_eq!(scene.nodes[0].call(&["CLUSTER", "COUNTKEYSINSLOT", "3300"]).await.number(), 0);
+    assert_eq!(scene.missing().await, 0);
 }

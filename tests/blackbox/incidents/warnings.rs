@@ -36,7 +36,7 @@ async fn warns_of(options: RedisOptions, settings: &[&str]) {
 
     let status = eventually("a warning is no trouble", async || {
         let status = client.get("/api/v1/status").await.json();
-        match status["troubles"] == json!([]) {
+        match status["troubles"].as_array().unwrap().iter().all(|it| it["kind"] == "no-replica") {
             true => Ok(status),
             false => Err(status["troubles"].to_string()),
         }

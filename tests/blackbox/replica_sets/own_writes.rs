@@ -1,8 +1,8 @@
 //! The engine counts only those writes of a former master that its successor lacks.
 
 use portolan_engine::{
-    ClusterMode, EngineKind, Engines, Forks, NodeAccess, Pushed, ReplicaHistory, Role, SlotSet,
-    Topology, TopologyNode, tagged_anew,
+    ClusterMode, EngineKind, Engines, Forks, NodeAccess, Permit, PushMode, Pushed, ReplicaHistory,
+    Role, SlotSet, Topology, TopologyNode, tagged_anew,
 };
 use portolan_tests::{Flavour, RedisOptions};
 
@@ -32,7 +32,15 @@ async fn counted(late: u64) -> u64 {
         ..Topology::default()
     };
     let push = async |to: usize, topology: &Topology| {
-        engine.push(&nodes[to], &ids[to], topology, false).await.unwrap()
+        engine
+            .push(
+                &nodes[to],
+                &ids[to],
+                topology,
+                PushMode { force: false, permit: Some(&Permit::by_consent(&nodes[to])) },
+            )
+            .await
+            .unwrap()
     };
     for to in 0..2 {
         push(to, &led_by(0, 1)).await;

@@ -226,8 +226,8 @@ async fn all_migrations_end(testbed: &Testbed) {
 async fn accept_losses(testbed: &Testbed) -> bool {
     let mut has_lost = false;
     for (index, shard) in testbed.cluster.shards().await.iter().enumerate() {
-        if !shard["loss"].is_null() {
-            has_lost = true;
+        if !shard["loss"].is_null() || !shard["stray_loss"].is_null() {
+            has_lost |= !shard["loss"].is_null();
             let path = format!("/shards/{index}");
             testbed.request("PATCH", &path, &json!({"accept_loss": true})).await;
         }

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::{Clients, IMPATIENT, PAUSE, Receipts};
 use crate::member::Member;
-use crate::schedule::{Action, Disturbance, Layout};
+use crate::schedule::{Action, Disturbance, Layout, Victim};
 use crate::world::{Servers, Settings};
 
 /// Keys with this prefix belong to the first of three shards.
@@ -210,6 +210,8 @@ impl Servers for Database {
         match disturbance {
             Disturbance::Stall(..) => Duration::from_secs(10),
             Disturbance::Silence(..) => Duration::from_secs(5),
+            Disturbance::BrokenLink(_) => Duration::from_secs(30),
+            Disturbance::EmptiedPod(Victim::Primary) => Duration::ZERO,
             Disturbance::Interruption(_, Action::Handover, _) => Duration::MAX,
             _ => Duration::from_secs(1),
         }
@@ -269,6 +271,19 @@ impl Servers for Database {
 
     fn kill(&mut self, host: u8) {
         self.nodes[usize::from(host)].kill();
+    }
+
+    async fn stop(&mut self, host: u8) {
+        self.nodes[usize::from(host)].shut_down().await;
+    }
+
+    async fn drop_link(&self, primary: u8) {
+        self.node(1 - primary).call(&["CLIENT", "KILL", "TYPE", "master"]).await;
+        self.node(primary).call(&["CLIENT", "KILL", "TYPE", "slave"]).await;
+    }
+
+    fn wipe(&mut self, host: u8) {
+        self.nodes[usize::from(host)].wipe();
     }
 
     async fn start(&mut self, host: u8) {

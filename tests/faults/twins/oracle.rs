@@ -45,6 +45,9 @@ pub(crate) async fn judge(schedule: &Schedule, defect: Option<Defect>) -> Result
             outlast_death(&mut ours, &mut twin, mode).await?;
             // The fixed record of the twin may never lead to a primary again.
             ours.settle().await;
+        } else if let Disturbance::EmptiedPod(_) = disturbance {
+            // Without a manager, an emptied node of a cluster never rejoins.
+            ours.settle().await;
         } else {
             tokio::join!(ours.settle(), twin.settle());
         }

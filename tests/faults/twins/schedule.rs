@@ -54,6 +54,14 @@ pub(crate) enum Disturbance {
     LostUplink(Duration),
     /// The process is killed, and starts again on its data.
     Restart(Victim),
+    /// The process ends in order, and starts again.
+    CleanStop(Victim),
+    /// Replication breaks while clients go on writing. Then the primary ends in order, and starts again after so long.
+    BrokenLink(Duration),
+    /// The process is killed and starts again while Portolan is down.
+    UnseenRestart(Victim),
+    /// The process starts again without its files, as a pod without a volume does.
+    EmptiedPod(Victim),
     /// Another tool changes something that Portolan does not manage.
     Edit,
     /// Somebody else's database gets the address of the spare.
@@ -106,10 +114,19 @@ impl Schedule {
     }
 
     fn allows(&self, disturbance: Disturbance) -> bool {
-        use Disturbance::{Interruption, Restart, Stall, Stranger};
+        use Disturbance::{
+            BrokenLink, CleanStop, EmptiedPod, Interruption, Restart, Stall, Stranger,
+            UnseenRestart,
+        };
         let is_database = matches!(self.system, System::Database(..));
         match disturbance {
-            Stranger => is_database,
+            Stranger | CleanStop(_) | UnseenRestart(_) => is_database,
+            EmptiedPod(_) => is_database && self.mode == Mode::Manage,
+            // Nodes that gossip elect the replica by themselves.
+            BrokenLink(_) => {
+                is_database
+                    && !matches!(self.system, System::Database(Redis7 | Valkey9, Layout::Sharded))
+            }
             Interruption(_, Action::Handover, _) => is_database && self.mode == Mode::Manage,
             // Whether Patroni replaces such a primary is a race, which the two worlds would not decide alike.
             Stall(..)
@@ -124,20 +141,25 @@ impl Schedule {
 
 fn passing(rng: &mut Rng) -> Disturbance {
     let victim = victim(rng);
-    match rng.below(8) {
+    match rng.below(11) {
         0 | 1 => Disturbance::Stall(victim, time(rng, 1_000, 8_000)),
         2 => Disturbance::Silence(victim, time(rng, 1_000, 4_000)),
         3 => Disturbance::PacketLoss(5 + rng.below(16) as u8, time(rng, 3_000, 6_000)),
         4 => Disturbance::LostUplink(time(rng, 2_000, 12_000)),
         5 | 6 => Disturbance::Restart(victim),
+        7 => Disturbance::CleanStop(victim),
+        8 => Disturbance::BrokenLink(time(rng, 2_000, 8_000)),
+        9 => Disturbance::UnseenRestart(victim),
         _ => Disturbance::Edit,
     }
 }
 
 fn last(rng: &mut Rng) -> Disturbance {
     let exit = [Exit::Killed, Exit::Stopped, Exit::Removed][rng.below(3) as usize];
-    match rng.below(8) {
+    match rng.below(10) {
         0 | 1 => Disturbance::Death,
+        8 => Disturbance::EmptiedPod(Victim::Primary),
+        9 => Disturbance::EmptiedPod(Victim::Spare),
         2 => Disturbance::Stall(Victim::Primary, time(rng, 12_000, 14_000)),
         3 => Disturbance::Stranger,
         4 | 5 => Disturbance::Interruption(exit, Action::Reaction(victim(rng)), time(rng, 0, 300)),

@@ -22,6 +22,9 @@ const CLIENTS: u8 = 253;
 /// For so long after a disturbance, Portolan may still react to it.
 const AFTERMATH: Duration = Duration::from_secs(2);
 
+/// For so long, a primary takes writes that do not reach its spare.
+const UNREPLICATED: Duration = Duration::from_secs(4);
+
 pub(crate) type Settings = BTreeMap<String, String>;
 
 /// Two servers that can stand in for each other, named by their hosts.
@@ -55,6 +58,16 @@ pub(crate) trait Servers {
     }
     fn set_paused(&self, _host: u8, _is_paused: bool) {
         panic!("these servers cannot be paused")
+    }
+    async fn stop(&mut self, _host: u8) {
+        panic!("these servers are only killed")
+    }
+    /// Closes the connection of replication at both ends.
+    async fn drop_link(&self, _primary: u8) {
+        panic!("these servers keep their link")
+    }
+    fn wipe(&mut self, _host: u8) {
+        panic!("these servers keep their files")
     }
     async fn give_way_to_stranger(&mut self, _host: u8) {
         panic!("these servers meet no stranger")
@@ -136,11 +149,37 @@ impl World {
                 self.network.lose_nothing();
             }
             Disturbance::LostUplink(time) => self.cut(HOST, &[0, 1, 2], time).await,
-            Disturbance::Restart(victim) => {
+            Disturbance::Restart(victim)
+            | Disturbance::CleanStop(victim)
+            | Disturbance::EmptiedPod(victim) => {
                 hit = victim;
                 let host = self.host(victim);
-                self.servers.kill(host);
+                match disturbance {
+                    Disturbance::CleanStop(_) => self.servers.stop(host).await,
+                    Disturbance::EmptiedPod(_) => self.servers.wipe(host),
+                    _ => self.servers.kill(host),
+                }
                 self.servers.start(host).await;
+            }
+            Disturbance::BrokenLink(time) => {
+                self.network.cut(0, 1);
+                self.servers.drop_link(self.primary).await;
+                sleep(UNREPLICATED).await;
+                let stopped = Instant::now();
+                self.servers.stop(self.primary).await;
+                sleep(time).await;
+                self.network.mend(0, 1);
+                self.servers.start(self.primary).await;
+                return stopped.elapsed();
+            }
+            Disturbance::UnseenRestart(victim) => {
+                self.portolan.iter_mut().for_each(|it| it.daemon.kill9());
+                let lasted = Box::pin(self.disturb(Disturbance::Restart(victim))).await;
+                sleep(AFTERMATH).await;
+                if let Some(portolan) = &mut self.portolan {
+                    portolan.daemon.start_ready().await;
+                }
+                return lasted;
             }
             Disturbance::Edit => {
                 let before = self.servers.settings().await;

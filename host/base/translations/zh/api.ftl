@@ -193,6 +193,7 @@ status-round-trip-member-takes-ms = 到成员 { $id } 的往返时间为 { $roun
 status-shard-is-lost = { $text }。分片 { $index } 已没有可用节点：请启动一个带有其数据的节点，或用 `portolan shard set NS/NAME { $index } --nodes { $nodes } --accept-loss` 放弃该分片的键，并把它的槽位交给空服务器
 status-shard-lost-portolan-shard-set = 分片 { $index } 丢失了{ $amount }：{ $reason }；{ $remedy }，命令为 `portolan shard set { $cluster } { $index } --accept-loss`
 status-shard-takes-no-writes = 分片 { $index } 无法写入：{ $reason }
+status-shards-without-replica = { $all } 个分片中有 { $count } 个没有副本，无法故障转移；请用 `portolan node add NS/NAME { $index } HOST:PORT` 为分片 { $index } 添加副本
 status-site-cannot-be-lost-safely = 站点 { $site } 无法安全容灾：{ $first }
 status-site-cannot-lost-safely = 站点 { $site } 无法安全容灾；`portolan site check { $site }` 可列出全部 { $count } 项风险，例如：{ $first }
 status-site-cannot-lost-see-check = 站点 { $site } 无法安全容灾；`portolan site check { $site }` 可说明原因

@@ -174,6 +174,8 @@ kinds! {
     NodeDrained = "node-drained",
     /// Masters share a host although they need not, or a shard lacks a replica that another can spare.
     SpreadNeeded = "spread-needed",
+    /// A shard has no replica, so it cannot fail over.
+    NoReplica = "no-replica",
     /// A cluster's schedule waits, because its last plan has brought no gain.
     BalancingStopped = "balancing-stopped",
     /// A cluster names a site that is not defined in DNS steering.
@@ -211,6 +213,7 @@ impl TroubleKind {
                 | Self::NotVerified
                 | Self::NodeDrained
                 | Self::SpreadNeeded
+                | Self::NoReplica
                 | Self::BalancingStopped
                 | Self::SiteUndefined
                 | Self::SiteAtRisk

@@ -11,6 +11,7 @@ use crate::kvrocks::Kvrocks;
 use crate::link::command;
 use crate::names::NodeAddr;
 use crate::node::{ClusterState, NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::redis::Redis;
 use crate::standalone::Standalone;
 use crate::topology::Role;
@@ -35,7 +36,7 @@ pub async fn release_abandoned(
         return release_kvrocks(node, master, is_sharded).await;
     }
     let (is_held, is_withholding) = redis.dormant_restraints(node).await?;
-    redis.withhold(node, false).await?;
+    redis.send_copies(&Permit::by_consent(node)).await?;
     redis.restore_password(node).await?;
     match is_sharded {
         true => redis.lift_fence(node).await,
@@ -61,7 +62,9 @@ async fn release_kvrocks(
             return Ok(());
         }
         let topology = kvrocks.topology(&node.to(master.ok_or_else(needs_master)?)).await?;
-        return kvrocks.release(node, &topology.ok_or_else(needs_master)?).await;
+        return kvrocks
+            .release(&Permit::by_consent(node), &topology.ok_or_else(needs_master)?)
+            .await;
     }
     let engine = Standalone::Kvrocks(kvrocks.clone());
     let is_held = engine.probe(node).await?.is_held;
@@ -87,7 +90,7 @@ async fn remove_mark(
     }
     let is_fenced = probe.is_fenced && !probe.is_quarantined;
     if was_restrained || is_fenced || probe.cluster_state != ClusterState::Outside {
-        engine.reset(node).await?;
+        engine.reset(&Permit::by_consent(node)).await?;
     }
     match probe.role {
         Role::Master => engine.mark_data(node, None).await,

@@ -12,23 +12,15 @@ use crate::engine::Engine;
 use crate::forks::LogComparison;
 use crate::names::NodeId;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
+use crate::permit::Permit;
 use crate::strays::{beyond, refine};
-use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
+use crate::topology::{PushMode, Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
 /// Timeout for comparing a node's log with its master's. It is short because the node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
 /// Timeout for comparing a node's write-ahead log with its master's once the node takes no more writes. It is generous,
 /// because without the comparison the reported number of lost writes may be wrong.
 const COMPARE_AFTERWARDS: Duration = Duration::from_secs(2);
-
-/// Options for pushing a topology to a node.
-#[derive(Clone, Copy)]
-pub(crate) struct PushMode {
-    /// Whether the pushed topology replaces the node's current one regardless of version.
-    pub(crate) force: bool,
-    /// Whether the node is kept from connecting to its master, if it is a replica in the topology.
-    pub(crate) is_held: bool,
-}
 
 /// The replication state of a node right after it has applied a topology.
 pub(crate) struct Applied {
@@ -49,16 +41,16 @@ pub(crate) trait Clusterx: Engine {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        mode: PushMode,
+        mode: PushMode<'_>,
     ) -> Result<Applied, NodeError>;
 
-    /// Replaces the topology of the node `id`, whatever its version.
+    /// Replaces the topology of the node `id`, whatever its version. Without a permit, a replica is held.
     async fn replace_topology(
         &self,
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        is_held: bool,
+        permit: Option<&Permit>,
     ) -> Result<(), NodeError>;
 
     /// An upper bound on the writes that a master has accepted since it restarted and forgot its topology. The default
@@ -76,10 +68,10 @@ pub(crate) trait Clusterx: Engine {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
         let before = self.probe(node).await?;
-        self.push_probed(node, id, topology, force, before).await
+        self.push_probed(node, id, topology, mode, before).await
     }
 
     /// [`Clusterx::push_topology`] for a node that was just probed.
@@ -88,7 +80,7 @@ pub(crate) trait Clusterx: Engine {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
         before: Probe,
     ) -> Result<Pushed, NodeError> {
         let history = topology.histories.iter().find(|history| history.id == *id);
@@ -106,7 +98,7 @@ pub(crate) trait Clusterx: Engine {
         if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_recorded) {
             return Ok(Pushed::Strayed(strayed));
         }
-        let mode = PushMode { force, is_held: before.is_held || is_last_copy };
+        let mode = mode.held_if(before.is_held || is_last_copy);
         let applied = self.set_nodes(node, id, topology, mode).await;
         let after = match applied {
             // The request failed, but the node may have applied the topology and only its reply was lost. Probe the
@@ -152,7 +144,7 @@ pub(crate) trait Clusterx: Engine {
         {
             return Ok(Pushed::Strayed(StrayWrites { has_topology: true, ..strayed }));
         }
-        let had_it = before.cluster_state == ClusterState::At(topology.version) && !force;
+        let had_it = before.cluster_state == ClusterState::At(topology.version) && !mode.force;
         Ok(if had_it && before.id.as_ref() == Some(id) {
             Pushed::Unchanged
         } else {
@@ -237,23 +229,20 @@ pub(crate) trait Clusterx: Engine {
             return Ok(());
         }
         match (&probe.id, self.topology(node).await?) {
-            (Some(id), Some(topology)) => self.replace_topology(node, id, &topology, true).await,
+            (Some(id), Some(topology)) => self.replace_topology(node, id, &topology, None).await,
             _ => Ok(()),
         }
     }
 
     /// [`EngineCommands::release`]: a held replica gets the topology that names its master.
-    async fn release_replica(
-        &self,
-        node: &NodeAccess,
-        topology: &Topology,
-    ) -> Result<(), NodeError> {
+    async fn release_replica(&self, permit: &Permit, topology: &Topology) -> Result<(), NodeError> {
+        let node = permit.server();
         let probe = self.probe(node).await?;
         if !probe.is_held {
             return Ok(());
         }
         let id = id_at(&probe, topology)?;
-        self.replace_topology(node, id, topology, false).await
+        self.replace_topology(node, id, topology, Some(permit)).await
     }
 
     /// [`EngineCommands::fence`]: a master gets its own topology again, in which one of its replicas owns its slots.
@@ -268,7 +257,7 @@ pub(crate) trait Clusterx: Engine {
             return Ok(());
         };
         topology.hand_over(&id, &heir.id);
-        self.replace_topology(node, &id, &topology, false).await
+        self.replace_topology(node, &id, &topology, None).await
     }
 }
 

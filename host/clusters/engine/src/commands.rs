@@ -10,15 +10,15 @@ use crate::data_mark::DataMark;
 use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
-use crate::migration::{Carried, Method, Mover, Transfer};
+use crate::migration::{Carried, HiddenKeys, Method, Mover, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
 use crate::standing::StandingConnection;
-use crate::topology::{Pushed, Topology};
+use crate::topology::{PushMode, Pushed, Topology};
 
-/// The operations that change a server. An engine does not check whether a change is permitted: its caller does, in one
-/// place.
+/// The operations that change a server. Those that can overwrite its data take a [`Permit`], which names the server.
 #[async_trait]
 pub trait EngineCommands: Engine {
     /// Sends a write to one of `slots` that changes no data. The error is the one that a client would get.
@@ -79,22 +79,26 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Sets whether a master delays the full resyncs that its replicas request. This protects the data of replicas that
-    /// were down, because they could not be told to stop replicating from this master. Only for Redis and Valkey.
-    /// Idempotent.
-    async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
+    /// Makes a master delay the full resyncs that its replicas request. This protects the data of replicas that were down,
+    /// because they could not be told to stop replicating from this master. Only for Redis and Valkey. Idempotent.
+    async fn withhold(&self, _: &NodeAccess) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Ends [`EngineCommands::withhold`].
+    async fn send_copies(&self, _: &Permit) -> Result<(), NodeError> {
         Ok(())
     }
 
     /// Lets a replica that was kept from its master connect to it again. The replica must already have `topology`.
     /// Idempotent.
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError>;
+    async fn release(&self, permit: &Permit, topology: &Topology) -> Result<(), NodeError>;
 
     /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a value to
     /// pass to [`Engine::has_resynced`], which checks whether the copy has arrived.
     async fn resync(
         &self,
-        _replica: &NodeAccess,
+        _replica: &Permit,
         _master: &NodeAccess,
         _: &Topology,
     ) -> Result<u64, NodeError> {
@@ -127,7 +131,7 @@ pub trait EngineCommands: Engine {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError>;
 
     /// What moves slots by a method. Fails if the servers do not have that method.
@@ -138,6 +142,17 @@ pub trait EngineCommands: Engine {
     /// Brings the keys of slots that were half moved key by key back to their source, for a short time. Meanwhile the
     /// target owns such a slot. Only conflicts are counted. Fails with [`NodeError::Unsupported`] where that is not safe.
     async fn take_back(&self, _: &Transfer, _slots: &SlotSet) -> Result<Carried, NodeError> {
+        Err(NodeError::no_migrations())
+    }
+
+    /// Takes the keys of a transfer's slots from a master that does not own them. The transfer's target does, and keeps its
+    /// own values. Returns how many keys it has got.
+    async fn settle_hidden_keys(
+        &self,
+        _holder: &Permit,
+        _: &Transfer,
+        _: HiddenKeys,
+    ) -> Result<u64, NodeError> {
         Err(NodeError::no_migrations())
     }
 
@@ -172,7 +187,7 @@ pub trait EngineCommands: Engine {
     }
 
     /// Gives an empty server a new node id. The nodes of a cluster ignore the id of a removed node for a minute or more.
-    async fn renew_id(&self, _: &NodeAccess) -> Result<(), NodeError> {
+    async fn renew_id(&self, _: &Permit) -> Result<(), NodeError> {
         Ok(())
     }
 
@@ -183,12 +198,12 @@ pub trait EngineCommands: Engine {
     async fn resume(&self, node: &NodeAccess) -> Result<(), NodeError>;
 
     /// Makes a node forget its cluster. A master keeps its data.
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError>;
+    async fn reset(&self, permit: &Permit) -> Result<(), NodeError>;
 
     /// Makes a node that was taken out of a cluster follow no master and serve no slots. `rest` are the cluster's
     /// remaining nodes.
-    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
-        self.reset(node).await
+    async fn detach(&self, permit: &Permit, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+        self.reset(permit).await
     }
 
     /// Opens a spare connection to a master and keeps it idle. If the master stalls, a command that blocks its writes

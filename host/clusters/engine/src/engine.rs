@@ -198,6 +198,15 @@ pub trait Engine: Send + Sync {
         Ok(false)
     }
 
+    /// Those of `slots` in which a Redis or Valkey node has keys of its first database, each with their number.
+    async fn keys_by_slot(
+        &self,
+        _: &NodeAccess,
+        _slots: &SlotSet,
+    ) -> Result<Vec<(u16, u64)>, NodeError> {
+        Ok(vec![])
+    }
+
     /// What a node reports about itself and the other nodes. Empty for servers that do not watch one another.
     async fn peers(&self, _: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
         Ok(vec![])

@@ -38,10 +38,11 @@ use crate::link::{NodeConnections, command};
 use crate::migration::{Choice, Method, Mover, StepTerms, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::permit::Permit;
 use crate::profile::{Asked, Profile};
 use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
-use crate::topology::{Pushed, Topology};
+use crate::topology::{PushMode, Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
 
 pub(crate) use self::topology::set_nodes_by_force;
@@ -299,17 +300,17 @@ impl EngineCommands for Kvrocks {
         self.stop_following_nobody(node).await
     }
 
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
-        self.release_replica(node, topology).await
+    async fn release(&self, permit: &Permit, topology: &Topology) -> Result<(), NodeError> {
+        self.release_replica(permit, topology).await
     }
 
     async fn resync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
-        self.force_full_sync(replica, master, topology).await
+        self.force_full_sync(permit, master, topology).await
     }
 
     async fn persist_topology(&self, node: &NodeAccess, persist: bool) -> Result<(), NodeError> {
@@ -323,9 +324,9 @@ impl EngineCommands for Kvrocks {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
-        self.push_topology(node, id, topology, force).await
+        self.push_topology(node, id, topology, mode).await
     }
 
     fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
@@ -375,20 +376,16 @@ impl EngineCommands for Kvrocks {
         self.text(node, &["CLIENT", "UNPAUSE"]).await.map(drop)
     }
 
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    async fn reset(&self, permit: &Permit) -> Result<(), NodeError> {
+        let node = permit.server();
         match self.text(node, &["CLUSTER", "RESET"]).await {
             Err(NodeError::Refused(reason)) if reason.contains(NOT_INITIALISED) => Ok(()),
             answer => answer.map(drop),
         }
     }
 
-    async fn detach(
-        &self,
-        node: &NodeAccess,
-        id: &NodeId,
-        rest: &Topology,
-    ) -> Result<(), NodeError> {
-        self.forget_cluster(node, id, rest).await
+    async fn detach(&self, permit: &Permit, id: &NodeId, rest: &Topology) -> Result<(), NodeError> {
+        self.forget_cluster(permit.server(), id, rest).await
     }
 }
 

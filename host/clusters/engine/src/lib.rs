@@ -51,6 +51,7 @@ mod migration;
 mod names;
 mod network;
 mod node;
+mod permit;
 mod profile;
 mod pruning;
 mod redis;
@@ -93,14 +94,15 @@ pub use self::keyslot::{hash_slot, slot_of};
 pub use self::kind::{ClusterMode, DataUnit, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{
-    Arrival, CONFLICT_PREFIX, Carried, Choice, Claim, Method, Migration, MigrationState, Mover,
-    Report, Sent, StepTerms, Transfer,
+    Arrival, CONFLICT_PREFIX, Carried, Choice, Claim, HiddenKeys, Method, Migration,
+    MigrationState, Mover, Report, Sent, StepTerms, Transfer,
 };
 pub use self::names::{InvalidName, NodeAddr, NodeId, SetTag};
 pub use self::node::{
     ClusterState, Inspection, Lineage, NoAnswer, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
+pub use self::permit::{Case, Erasure, Ground, MasterData, Permit};
 pub use self::profile::{Difference, Profile, Severity};
 pub use self::pruning::prune_if_full;
 pub use self::redis::Redis;
@@ -116,4 +118,6 @@ pub use self::standing::StandingConnection;
 pub use self::storage::{Durability, Storage};
 pub use self::stranger::{Doubt, Stranger};
 pub use self::tls::{InvalidTls, NodeTls, TlsSettings};
-pub use self::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode};
+pub use self::topology::{
+    PushMode, Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode,
+};

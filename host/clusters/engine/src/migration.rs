@@ -74,6 +74,16 @@ impl Transfer {
     }
 }
 
+/// What becomes of the keys that a master has in slots of other masters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum HiddenKeys {
+    /// Those that the slot's owner lacks go to it, and the others are deleted.
+    Return,
+    /// All are deleted.
+    Drop,
+}
+
 /// The result of [`Mover::send`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sent {

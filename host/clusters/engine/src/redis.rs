@@ -10,6 +10,7 @@ mod batches;
 mod contents;
 mod fence;
 mod flushes;
+mod hidden_keys;
 mod hold;
 mod inheritance;
 mod key_by_key;
@@ -55,17 +56,18 @@ use crate::info::{field, without_cluster_mode};
 use crate::key_comparison::{self, KeyComparison};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
-use crate::migration::{Carried, Choice, Method, Mover, StepTerms, Transfer};
+use crate::migration::{Carried, Choice, HiddenKeys, Method, Mover, StepTerms, Transfer};
 use crate::names::NodeAddr;
 use crate::names::NodeId;
 use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
+use crate::permit::Permit;
 use crate::profile::{Asked, KnownCommands, Profile};
 use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::storage::{self, Durability};
-use crate::topology::{Pushed, Topology};
+use crate::topology::{PushMode, Pushed, Topology};
 use crate::{functions, info, settings};
 use crate::{rehearsal, risks, write_test};
 
@@ -250,6 +252,14 @@ impl Engine for Redis {
         rehearsal::admits_replica(EngineKind::Redis, node, login).await
     }
 
+    async fn keys_by_slot(
+        &self,
+        node: &NodeAccess,
+        slots: &SlotSet,
+    ) -> Result<Vec<(u16, u64)>, NodeError> {
+        self.count_by_slot(node, slots).await
+    }
+
     async fn peers(&self, node: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
         Ok(self.view(node).await?.peers())
     }
@@ -316,9 +326,9 @@ impl EngineCommands for Redis {
         self.invalidate_password(node).await
     }
 
-    async fn release(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
-        self.lift_fence(node).await?;
-        self.restore_password(node).await
+    async fn release(&self, permit: &Permit, _: &Topology) -> Result<(), NodeError> {
+        self.lift_fence(permit.server()).await?;
+        self.restore_password(permit.server()).await
     }
 
     async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
@@ -332,11 +342,11 @@ impl EngineCommands for Redis {
 
     async fn resync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         _: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
-        self.copy_anew(replica, topology).await.map(|()| 0)
+        self.copy_anew(permit, topology).await.map(|()| 0)
     }
 
     async fn load_functions(&self, node: &NodeAccess, code: &str) -> Result<(), NodeError> {
@@ -351,8 +361,12 @@ impl EngineCommands for Redis {
         settings::restore(&self.links, node, values).await
     }
 
-    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
-        self.set_withholding(node, withholds).await
+    async fn withhold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.set_withholding(node, true).await
+    }
+
+    async fn send_copies(&self, permit: &Permit) -> Result<(), NodeError> {
+        self.set_withholding(permit.server(), false).await
     }
 
     async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
@@ -369,9 +383,9 @@ impl EngineCommands for Redis {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
-        self.push_topology(node, id, topology, force).await
+        self.push_topology(node, id, topology, mode).await
     }
 
     fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
@@ -380,6 +394,15 @@ impl EngineCommands for Redis {
             Method::KeyByKey => Ok(Box::new(KeyByKey(self))),
             Method::Kvrocks => Err(NodeError::no_migrations()),
         }
+    }
+
+    async fn settle_hidden_keys(
+        &self,
+        permit: &Permit,
+        to: &Transfer,
+        fate: HiddenKeys,
+    ) -> Result<u64, NodeError> {
+        self.settle(permit, to, fate).await
     }
 
     async fn take_back(&self, transfer: &Transfer, slots: &SlotSet) -> Result<Carried, NodeError> {
@@ -422,8 +445,8 @@ impl EngineCommands for Redis {
         .await
     }
 
-    async fn renew_id(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.execute(node, &["CLUSTER", "RESET", "HARD"]).await
+    async fn renew_id(&self, permit: &Permit) -> Result<(), NodeError> {
+        self.execute(permit.server(), &["CLUSTER", "RESET", "HARD"]).await
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {
@@ -435,16 +458,18 @@ impl EngineCommands for Redis {
         self.execute(node, &["CLIENT", "UNPAUSE"]).await
     }
 
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    async fn reset(&self, permit: &Permit) -> Result<(), NodeError> {
+        let node = permit.server();
         self.lift_fence(node).await?;
         self.restore_password(node).await?;
-        self.leave_cluster(node).await
+        self.leave_cluster(permit).await
     }
 
-    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+    async fn detach(&self, permit: &Permit, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+        let node = permit.server();
         let (view, probe) = tokio::try_join!(self.view(node), self.read_state(node))?;
         if view.me().slots.is_empty() || probe.is_empty() {
-            return self.reset(node).await;
+            return self.reset(permit).await;
         }
         // A master with keys cannot leave, and would go on taking writes for slots that have another owner.
         self.fence_master(node).await?;

@@ -19,7 +19,7 @@ pub(crate) use self::mark::KVROCKS_MARK;
 pub use self::mark::{check_identity, tag_line, tagged_anew};
 pub(crate) use self::probe::{FENCED, QUARANTINED};
 use self::session::NodeOperation;
-use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
+use crate::clusterx::{Applied, Clusterx, id_at};
 use crate::commands::EngineCommands;
 use crate::data_mark::DataMark;
 use crate::disk::{self, DiskRoom};
@@ -34,12 +34,13 @@ use crate::kvrocks::Kvrocks;
 use crate::link::{NodeConnections, command};
 use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
+use crate::permit::Permit;
 use crate::profile::Profile;
 use crate::redis::Redis;
 use crate::slots::SlotRange;
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::storage::Durability;
-use crate::topology::{Pushed, Role, Topology};
+use crate::topology::{PushMode, Pushed, Role, Topology};
 use crate::{data_mark, info, key_comparison, rehearsal, risks, settings, storage};
 
 /// The engine for replica sets. It wraps the cluster engine for the same kind of server.
@@ -105,7 +106,7 @@ impl Clusterx for Standalone {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        mode: PushMode,
+        mode: PushMode<'_>,
     ) -> Result<Applied, NodeError> {
         self.change(node, NodeOperation::Apply { id, topology, mode }).await
     }
@@ -126,9 +127,9 @@ impl Clusterx for Standalone {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        is_held: bool,
+        permit: Option<&Permit>,
     ) -> Result<(), NodeError> {
-        let mode = PushMode { force: false, is_held };
+        let mode = PushMode { force: false, permit };
         self.set_nodes(node, id, topology, mode).await.map(drop)
     }
 }
@@ -331,15 +332,17 @@ impl EngineCommands for Standalone {
         }
     }
 
-    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
-        self.server().withhold(node, withholds).await?;
-        match withholds {
-            true => Ok(()),
-            false => self.change(node, NodeOperation::Persist).await.map(drop),
-        }
+    async fn withhold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.server().withhold(node).await
     }
 
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
+    async fn send_copies(&self, permit: &Permit) -> Result<(), NodeError> {
+        self.server().send_copies(permit).await?;
+        self.change(permit.server(), NodeOperation::Persist).await.map(drop)
+    }
+
+    async fn release(&self, permit: &Permit, topology: &Topology) -> Result<(), NodeError> {
+        let node = permit.server();
         match self {
             Self::Kvrocks(_) => {
                 let probe = self.probe(node).await?;
@@ -347,7 +350,8 @@ impl EngineCommands for Standalone {
                     return Ok(());
                 }
                 id_at(&probe, topology)?;
-                self.replace_topology(node, member_at(node, topology)?, topology, false).await
+                self.replace_topology(node, member_at(node, topology)?, topology, Some(permit))
+                    .await
             }
             Self::Redis(redis) => {
                 redis.restore_password(node).await?;
@@ -358,10 +362,11 @@ impl EngineCommands for Standalone {
 
     async fn resync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
+        let replica = permit.server();
         let probe = self.probe(replica).await?;
         id_at(&probe, topology)?;
         let Self::Kvrocks(kvrocks) = self else {
@@ -370,7 +375,7 @@ impl EngineCommands for Standalone {
         let id = member_at(replica, topology)?;
         self.change(replica, NodeOperation::Unlink).await?;
         let mark = kvrocks.overtake(replica, master).await;
-        self.replace_topology(replica, id, topology, false).await?;
+        self.replace_topology(replica, id, topology, Some(permit)).await?;
         mark
     }
 
@@ -379,18 +384,18 @@ impl EngineCommands for Standalone {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
         let before = self.probe(node).await?;
         mark::check_identity(id, &before)?;
         if self.kind() == EngineKind::Kvrocks {
             let topology = self.with_history(node, id, &before, topology).await;
-            return self.push_probed(node, id, &topology, force, before).await;
+            return self.push_probed(node, id, &topology, mode, before).await;
         }
         let history = topology.histories.iter().find(|it| it.id == *id && !it.is_recorded);
         let is_late = matches!(before.cluster_state, ClusterState::At(at) if at > topology.version);
         if let Some(history) =
-            history.filter(|_| before.role == Role::Master && (force || !is_late))
+            history.filter(|_| before.role == Role::Master && (mode.force || !is_late))
         {
             // Stop the old master's writes before counting the writes that its demotion will lose, so that the count
             // stays correct. If Portolan's user may not pause the master, it is demoted anyway.
@@ -401,10 +406,13 @@ impl EngineCommands for Standalone {
                 return Ok(Pushed::Strayed(strayed));
             }
         }
-        let mode = PushMode { force, is_held: before.is_held };
-        self.set_nodes(node, id, topology, mode).await?;
+        let master = topology.master_of(id).map(|it| &it.addr);
+        if mode.holds(node) && master.is_some() && !before.is_held {
+            self.server().hold(node).await?;
+        }
+        self.set_nodes(node, id, topology, mode.held_if(before.is_held)).await?;
         let had_it = before.cluster_state == ClusterState::At(topology.version)
-            && before.follows.as_ref() == topology.master_of(id).map(|it| &it.addr);
+            && before.follows.as_ref() == master;
         Ok(if had_it { Pushed::Unchanged } else { Pushed::Changed })
     }
 
@@ -439,13 +447,14 @@ impl EngineCommands for Standalone {
 
     /// Removes Portolan's identifying tag, the topology version and any fence from a node's settings. The node keeps
     /// its role and its data.
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    async fn reset(&self, permit: &Permit) -> Result<(), NodeError> {
+        let node = permit.server();
         self.change(node, NodeOperation::Unmark).await.map(drop)
     }
 
-    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
-        self.change(node, NodeOperation::Unlink).await?;
-        self.reset(node).await
+    async fn detach(&self, permit: &Permit, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
+        self.change(permit.server(), NodeOperation::Unlink).await?;
+        self.reset(permit).await
     }
 }
 

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::forks::Forks;
 use crate::names::{NodeAddr, NodeId};
+use crate::node::NodeAccess;
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
 
 /// The role of a node in its shard.
@@ -16,6 +18,36 @@ pub enum Role {
     Master,
     /// Follows the master.
     Slave,
+}
+
+/// How a topology is sent to a node.
+#[derive(Clone, Copy)]
+pub struct PushMode<'a> {
+    /// Whether the topology replaces the node's own regardless of version.
+    pub force: bool,
+    /// Without a permit, a replica is held and keeps its data.
+    pub permit: Option<&'a Permit>,
+}
+
+impl<'a> PushMode<'a> {
+    /// Without force, and with this permit.
+    pub fn with(permit: &'a Permit) -> Self {
+        Self { force: false, permit: Some(permit) }
+    }
+
+    /// The same, but without the permit if `is_held`.
+    pub(crate) fn held_if(self, is_held: bool) -> Self {
+        Self { permit: self.permit.filter(|_| !is_held), ..self }
+    }
+
+    pub(crate) fn permit_for(self, node: &NodeAccess) -> Option<&'a Permit> {
+        self.permit.filter(|it| it.covers(node))
+    }
+
+    /// Whether the node is kept from connecting to its master, if it is a replica in the topology.
+    pub(crate) fn holds(self, node: &NodeAccess) -> bool {
+        self.permit_for(node).is_none()
+    }
 }
 
 /// The result of sending a topology to a node.

@@ -63,6 +63,11 @@ pub trait Group: Send + Sync {
     async fn votes(&self, cluster_ref: &ClusterRef, node: &NodeId, patience: Duration)
     -> DownVotes;
 
+    /// The addresses of the voters. Empty if they are not known.
+    fn voter_addresses(&self) -> Vec<String> {
+        vec![]
+    }
+
     /// Returns once a key may have changed after this call.
     fn changed(&self, key: &str) -> BoxFuture<'static, ()>;
 
@@ -173,6 +178,11 @@ impl Group for Member {
         });
         let own = usize::from(voters.contains(&self.id()));
         count_votes(DownVotes { down: own, voters: voters.len() }, answers.collect()).await
+    }
+
+    fn voter_addresses(&self) -> Vec<String> {
+        let mut addresses = self.addresses();
+        self.voters().iter().filter_map(|id| addresses.remove(id)).collect()
     }
 
     fn changed(&self, key: &str) -> BoxFuture<'static, ()> {

@@ -74,7 +74,7 @@ pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use lags::{LagHistory, LagSamples, Lags};
 pub use load::{Figure, KeyFigure, LoadView, Measurement, Metric, ShardUsage, SlotFigures, Source};
-pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
+pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits, StrayLoss};
 pub use moves::balancer::Balancer;
 pub use moves::plans::{
     Effect, Explanation, NodeChange, Plan, PlanFigure, PlanRequest, PlanState, PlanView,

@@ -3,6 +3,7 @@
 mod authority;
 mod changes;
 mod node;
+mod stray_loss;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -20,6 +21,7 @@ pub(crate) use self::authority::Rival;
 pub use self::authority::SentinelLogin;
 pub(crate) use self::node::NewNode;
 pub use self::node::{Node, Outage};
+pub use self::stray_loss::StrayLoss;
 use crate::automatic::Automatic;
 use crate::error::{ShardsError, TopologyError};
 use crate::events::unknown_amount;
@@ -74,6 +76,9 @@ pub struct Shard {
     /// The data that the shard's master has lost. It is kept until an operator accepts the loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
+    /// Writes that a former master took and the shard lacks. It is kept until an operator accepts the loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stray_loss: Option<StrayLoss>,
     /// The old master's writes that are missing on the replica chosen to replace it. This is kept until that replica
     /// has taken over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -248,6 +253,9 @@ pub struct Cluster {
     /// The number by which a replica set's servers and data are told from those of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<SetTag>,
+    /// Whether a master with several replicas needs one of them for writes, unless the settings say otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fenced_by_default: bool,
 }
 
 impl Document for Cluster {}
@@ -280,6 +288,14 @@ impl Cluster {
             }
             ClusterMode::ReplicaSet => self.min_replicas,
         }
+    }
+
+    /// How many replicas a master should need for writes, as long as it has that many.
+    pub(crate) fn wanted_replicas(&self) -> Option<u32> {
+        // With a single replica, its every restart would block writes.
+        let is_fenced =
+            self.is_fenced_by_default && self.shards.iter().all(|it| it.nodes.len() > 2);
+        self.settings.min_replicas_to_write.or(is_fenced.then_some(1))
     }
 
     /// The names of the server settings that Portolan overwrites when it sends a node its topology.

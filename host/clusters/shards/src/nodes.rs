@@ -10,6 +10,7 @@ mod comparison;
 mod desired;
 mod door;
 mod early_fences;
+mod hidden_keys;
 mod identity;
 mod known_processes;
 mod last_copy;

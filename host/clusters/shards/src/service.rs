@@ -3,6 +3,7 @@
 mod adoption;
 mod clusters;
 mod consent;
+mod default_fence;
 mod evidence;
 mod failover;
 mod failover_waits;

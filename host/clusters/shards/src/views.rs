@@ -76,6 +76,14 @@ pub struct ShardView {
     /// requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwritable: Option<Message>,
+    /// Acknowledged writes of a former master that the shard lacks, and what to do about them. Present until an operator
+    /// accepts the loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stray_loss: Option<Message>,
+    /// The keys that the master has in the slots of other shards, and what to do about them. Present only if the state of the
+    /// nodes was requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden_keys: Option<Message>,
     /// Why the shard's master is not replaced although it is down. Present only if the state of the nodes was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_refusal: Option<Message>,
@@ -289,7 +297,10 @@ impl ClusterView {
             watched: cluster.is_watched,
             tls: tls.map(|tls| tls.as_ref().map(TlsView::of).unwrap_or_default()),
             home_site: cluster.settings.home_site.clone(),
-            shards: shards.map(|shard| ShardView::of(shard, reveal)).collect::<Result<_, _>>()?,
+            shards: shards
+                .enumerate()
+                .map(|(index, shard)| ShardView::of(index, shard, reveal))
+                .collect::<Result<_, _>>()?,
             warnings: vec![],
         };
         // A shard that takes part in several migrations names the lowest slots.
@@ -326,7 +337,7 @@ impl ShardView {
         self.import_slot.0.map(|named| self.moving_slots.unwrap_or(named))
     }
 
-    fn of(shard: &Shard, reveal: Reveal) -> Result<Self, ShardsError> {
+    fn of(index: usize, shard: &Shard, reveal: Reveal) -> Result<Self, ShardsError> {
         let nodes = shard.nodes.iter();
         Ok(Self {
             nodes: nodes.map(|node| NodeView::of(node, reveal)).collect::<Result<_, _>>()?,
@@ -338,6 +349,8 @@ impl ShardView {
             id: shard.id,
             traits: shard.traits.clone(),
             loss: shard.loss.clone().filter(|loss| !loss.is_accepted),
+            stray_loss: shard.stray_loss_advice(index),
+            hidden_keys: None,
             unwritable: None,
             failover_refusal: None,
             open_slots: SlotSet::default(),

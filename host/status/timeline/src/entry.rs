@@ -65,7 +65,7 @@ impl EntryKind {
             | ChangeFailed | WrongAnswer | NotVerified => Self::Record,
             NodeDown | ReplicaBehind | NeedsResync | WritesLost | ShardUnwritable
             | FailoverBlocked | VersionConflict | MigrationStalled | MigrationFailed
-            | ClusterCertificate | NodeDrained | SpreadNeeded | BalancingStopped
+            | ClusterCertificate | NodeDrained | SpreadNeeded | NoReplica | BalancingStopped
             | SiteUndefined | ResourceDown | ResourceDegraded => Self::Database,
             SiteAtRisk | SiteEvacuated | SiteMoving | SitePlanPaused | SitePlanFailed
             | SiteApproval | SiteWindowFailed | SiteHookFailed => Self::Plan,

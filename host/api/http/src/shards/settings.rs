@@ -95,6 +95,9 @@ pub(crate) async fn change_shard(
         ),
         None => None,
     };
+    if let Some(fate) = body.hidden_keys {
+        state.shards.configurator.settle_hidden_keys(&namespace, &cluster, shard, fate).await?;
+    }
     if body.accept_loss {
         state.shards.configurator.accept_loss(&namespace, &cluster, shard).await?;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_engine::{ClusterMode, EngineKind, Role};
+use portolan_engine::{ClusterMode, EngineKind, HiddenKeys, Role};
 use portolan_shards::{
     ImportRequest, NewNodes, Placement, Risk, SentinelSource, TlsSettings, Trigger,
 };
@@ -235,6 +235,10 @@ pub struct TraitsBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub nodes: Option<Vec<String>>,
+    /// What becomes of the keys that the master has in the slots of other shards, after a start from an old snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub hidden_keys: Option<HiddenKeys>,
 }
 
 /// Distinguishes `null` from a missing field.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use clap::{ArgAction, Args, Subcommand};
 use portolan_api_types::clusters::{self as api, TraitsBody};
-use portolan_engine::{NodeAddr, Role, SlotRange};
+use portolan_engine::{HiddenKeys, NodeAddr, Role, SlotRange};
 use portolan_shards::{ClusterRef, ShardView};
 
 use super::listing::{ClusterFilter, each, print_all, with_field};
 use super::output::done;
 use super::password::PasswordSource;
 use super::placement::PlacementFlags;
+use super::words::one_of;
 use crate::table::{or_empty, table};
 use crate::{ClientError, Run, Session, key_value, resource};
 
@@ -79,6 +80,10 @@ pub struct ShardAttributes {
     /// Give the slots of a shard whose nodes are all gone to these empty servers, the master first; its keys are lost
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "accept_loss")]
     nodes: Option<Vec<NodeAddr>>,
+    /// Give the keys that the master has in the slots of other shards to their owners, if those lack them, or delete them
+    #[arg(long, value_name = "return|drop", hide_possible_values = true)]
+    #[arg(value_parser = one_of::<HiddenKeys>(&["return", "drop"]))]
+    hidden_keys: Option<HiddenKeys>,
     /// A label for policies; KEY= removes it; may be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value::label)]
     label: Vec<(String, String)>,
@@ -106,6 +111,7 @@ impl ShardAttributes {
             labels,
             draining: self.draining,
             accept_loss: self.accept_loss,
+            hidden_keys: self.hidden_keys,
             nodes: self.nodes.as_ref().map(|nodes| nodes.iter().map(NodeAddr::to_string).collect()),
         }
     }
@@ -200,6 +206,7 @@ mod tests {
         let mut attributes = ShardAttributes {
             accept_loss: false,
             nodes: None,
+            hidden_keys: None,
             weight: None,
             zone: None,
             draining: Some(false),

@@ -36,7 +36,14 @@ impl Replaced {
             Topology { version, members: members.into(), ..Topology::default() }
         };
         for (node, id) in [&old, &new] {
-            twin.push_topology(node, id, &led_by(&old.1, 1), false).await.unwrap();
+            twin.push_topology(
+                node,
+                id,
+                &led_by(&old.1, 1),
+                PushMode::with(&Permit::by_consent(node)),
+            )
+            .await
+            .unwrap();
         }
         write(&twin, &old.0, "shared", 10);
         sleep(SETTLE).await;
@@ -50,7 +57,9 @@ impl Replaced {
             shared_up_to: None,
             is_recorded: false,
         });
-        twin.push_topology(&new.0, &new.1, &topology, false).await.unwrap();
+        twin.push_topology(&new.0, &new.1, &topology, PushMode::with(&Permit::by_consent(&new.0)))
+            .await
+            .unwrap();
         Self { twin, old: old.0, old_id: old.1, new: new.0, topology }
     }
 }
@@ -63,13 +72,17 @@ fn write(twin: &Twin, node: &NodeAccess, prefix: &str, count: usize) {
 async fn writes_that_were_copied_after_an_overtaking_push_are_no_strays() {
     let Replaced { twin, old, old_id, new, topology } = Replaced::new().await;
     let outdated = twin.probe(&old).await.unwrap();
-    twin.push_topology(&old, &old_id, &topology, false).await.unwrap();
+    twin.push_topology(&old, &old_id, &topology, PushMode::with(&Permit::by_consent(&old)))
+        .await
+        .unwrap();
     write(&twin, &new, "later", 5);
     sleep(SETTLE).await;
     assert_eq!(twin.probe(&old).await.unwrap().sequence, outdated.sequence + 5);
     twin.restart(&new.addr);
     assert!(!twin.probe(&old).await.unwrap().is_linked);
-    let pushed = twin.push_probed(&old, &old_id, &topology, false, outdated).await;
+    let pushed = twin
+        .push_probed(&old, &old_id, &topology, PushMode::with(&Permit::by_consent(&old)), outdated)
+        .await;
     assert_eq!(pushed, Ok(Pushed::Changed));
 }
 
@@ -85,6 +98,10 @@ async fn the_last_count_of_strays_waits_for_a_slow_successor() {
         sleep(3 * COMPARE).await;
         twin.set_hung(&new.addr, false);
     };
-    let (pushed, ()) = tokio::join!(twin.push_topology(&old, &old_id, &topology, false), recovery);
+    let permit = Permit::by_consent(&old);
+    let (pushed, ()) = tokio::join!(
+        twin.push_topology(&old, &old_id, &topology, PushMode::with(&permit)),
+        recovery
+    );
     assert!(matches!(pushed, Ok(Pushed::Strayed(StrayWrites { writes: 7, .. }))), "{pushed:?}");
 }

@@ -11,6 +11,7 @@ use super::Kvrocks;
 use super::text::lines;
 use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::topology::{Role, Topology};
 
 /// A Kvrocks replica copies all data again if its sequence number is ahead of its master's. To force that, this many
@@ -28,10 +29,11 @@ impl Kvrocks {
     /// that log is ahead of the master's. Returns the sequence number of the last dummy write.
     pub(super) async fn force_full_sync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
+        let replica = permit.server();
         let probe = self.probe(replica).await?;
         let mut apart = topology.clone();
         let mut members = apart.members.iter_mut();

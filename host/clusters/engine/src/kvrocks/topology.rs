@@ -6,13 +6,14 @@ use redis::{Cmd, Pipeline};
 use super::hold::lines_for;
 use super::text::{lines, parse_version};
 use super::{Kvrocks, NOT_INITIALISED};
-use crate::clusterx::{Applied, Clusterx, PushMode};
+use crate::clusterx::{Applied, Clusterx};
 use crate::info::replication;
 use crate::link::command;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::SlotSet;
-use crate::topology::{Role, Topology, TopologyNode};
+use crate::topology::{PushMode, Role, Topology, TopologyNode};
 
 /// A part of the error text with which a Kvrocks node refuses to forget its cluster because it still has keys.
 const NOT_EMPTY: &str = "database is not empty";
@@ -24,14 +25,14 @@ impl Clusterx for Kvrocks {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        mode: PushMode,
+        mode: PushMode<'_>,
     ) -> Result<Applied, NodeError> {
         let mut commands = Pipeline::new();
         commands.cmd("INFO").arg("replication");
         // Set the id first: without it, a node that does not find its own address in the topology serves nothing.
         commands.cmd("CLUSTERX").arg("SETNODEID").arg(id.as_str());
         let set = commands.cmd("CLUSTERX").arg("SETNODES");
-        set.arg(lines_for(topology, id, mode.is_held));
+        set.arg(lines_for(topology, id, mode.holds(node)));
         set.arg(topology.version);
         if mode.force {
             set.arg("force");
@@ -49,9 +50,9 @@ impl Clusterx for Kvrocks {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        is_held: bool,
+        permit: Option<&Permit>,
     ) -> Result<(), NodeError> {
-        let lines = lines_for(topology, id, is_held);
+        let lines = lines_for(topology, id, !permit.is_some_and(|it| it.covers(node)));
         self.force_nodes(node, &lines, topology.version).await
     }
 }

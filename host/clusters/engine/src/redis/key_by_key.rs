@@ -170,7 +170,21 @@ impl Redis {
     }
 }
 
-fn count_keys(slot: u16) -> Cmd {
+/// A `MIGRATE` to `target`, whose IP address is `host`, without its keys.
+pub(super) fn migrate_to(host: &str, target: &NodeAccess, database: u32, patience_ms: u64) -> Cmd {
+    let mut migrate = Cmd::new();
+    migrate.arg("MIGRATE").arg(host).arg(target.addr.port()).arg("").arg(database).arg(patience_ms);
+    match (&target.username, &target.password) {
+        (Some(username), Some(password)) => {
+            _ = migrate.arg("AUTH2").arg(username).arg(password.as_str())
+        }
+        (None, Some(password)) => _ = migrate.arg("AUTH").arg(password.as_str()),
+        (_, None) => {}
+    }
+    migrate
+}
+
+pub(super) fn count_keys(slot: u16) -> Cmd {
     let mut count = Cmd::new();
     count.arg("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
     count

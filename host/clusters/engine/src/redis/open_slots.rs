@@ -21,6 +21,7 @@ use crate::link::command;
 use crate::migration::{CONFLICT_PREFIX, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
@@ -116,9 +117,10 @@ impl Redis {
     /// it was flushed.
     pub(super) async fn drop_migrated_keys(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         topology: &Topology,
     ) -> Result<bool, NodeError> {
+        let node = permit.server();
         let (view, probe) = tokio::try_join!(self.view(node), self.read_state(node))?;
         let (me, keys) = (view.me(), probe.lineage.map_or(0, |it| it.keys));
         let is_followed = view.entries.iter().any(|it| it.master.as_ref() == Some(&me.id));

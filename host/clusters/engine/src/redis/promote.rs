@@ -151,6 +151,10 @@ impl Redis {
         may_stay: bool,
     ) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
+        if ours.role == Role::Master {
+            // Another request has promoted it meanwhile. Its new replication id would make the old master look restarted.
+            return Ok(Pushed::Unchanged);
+        }
         let may_have_writes = theirs.as_ref().is_ok_and(|it| it.role == Role::Master);
         // Do not ask a restarted master to hand over to its replica: the replica would first copy the master's data,
         // however little is left.

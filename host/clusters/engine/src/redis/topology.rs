@@ -12,9 +12,10 @@ use super::{LOOK_AGAIN, Redis};
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::settings::{REPLICA_MIGRATION, require_replicas};
 use crate::slots::SlotSet;
-use crate::topology::{Pushed, Role, Topology, TopologyNode};
+use crate::topology::{PushMode, Pushed, Role, Topology, TopologyNode};
 
 /// How long gossip may take to tell a node about its master.
 pub(super) const GOSSIP: Duration = Duration::from_secs(5);
@@ -25,7 +26,8 @@ const MEETS_ARRIVE: Duration = Duration::from_millis(300);
 impl Redis {
     /// Makes a node forget its cluster, and repeats this until the node stays alone. A `CLUSTER MEET` message that is
     /// still on its way would make it rejoin.
-    pub(super) async fn leave_cluster(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    pub(super) async fn leave_cluster(&self, permit: &Permit) -> Result<(), NodeError> {
+        let node = permit.server();
         let deadline = Instant::now() + GOSSIP;
         while Instant::now() < deadline {
             self.execute(node, &["CLUSTER", "RESET"]).await?;
@@ -48,7 +50,7 @@ impl Redis {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
         let member = topology.members.iter().find(|member| member.id == *id);
         let member = member.ok_or_else(|| {
@@ -64,7 +66,7 @@ impl Redis {
         let is_held_here = is_exposed
             && self.is_held(node).await == Ok(false)
             && self.invalidate_password(node).await.is_ok();
-        let pushed = self.align(node, view, member, topology, force).await;
+        let pushed = self.align(node, view, member, topology, mode).await;
         if pushed != Ok(Pushed::MasterIsBack) && (is_held_here || is_exposed && pushed.is_ok()) {
             self.restore_password(node).await?;
         }
@@ -78,9 +80,9 @@ impl Redis {
         mut view: GossipView,
         member: &TopologyNode,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
-        let id = &member.id;
+        let (id, force) = (&member.id, mode.force);
         self.disable_replica_migration(node).await?;
         if force && self.part(node, &view, topology).await? == Pushed::Changed {
             view = self.view_of(node, id).await?;
@@ -89,7 +91,7 @@ impl Redis {
         let met = if handshakes.is_empty() { Pushed::Unchanged } else { Pushed::Changed };
         let (watched, placed) = tokio::join!(
             self.watch_handshakes(node, handshakes),
-            self.place(node, &view, member, topology, force)
+            self.place(node, &view, member, topology, mode)
         );
         let placed = placed?;
         if placed == Pushed::MasterIsBack {
@@ -118,7 +120,7 @@ impl Redis {
         view: &GossipView,
         member: &TopologyNode,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
         let id = &member.id;
         let followed = self.follow_sources(node, view, topology).await?;
@@ -129,15 +131,16 @@ impl Redis {
         }
         let placed = match (&member.master, view.me().role) {
             (Some(master), _) => {
-                let placed = self.follow(node, id, master, topology).await?;
+                let placed =
+                    self.follow(node, (id, master), topology, mode.permit_for(node)).await?;
                 self.set_write_quorum(node, topology).await?;
                 placed
             }
             (None, Role::Slave) if is_own(topology, id, view) => {
-                let is_decided = force || topology.appointed.contains(id);
+                let is_decided = mode.force || topology.appointed.contains(id);
                 self.promote(node, view, topology, is_decided).await?
             }
-            (None, Role::Slave) => self.free(node, view, topology, force).await?,
+            (None, Role::Slave) => self.free(node, view, topology, mode).await?,
             (None, Role::Master) => self.claim(node, view, member, topology).await?,
         };
         Ok(if placed == Pushed::Unchanged { followed } else { placed })
@@ -160,15 +163,16 @@ impl Redis {
     /// replication history, which forces the copy.
     pub(super) async fn copy_anew(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         topology: &Topology,
     ) -> Result<(), NodeError> {
+        let node = permit.server();
         let view = self.view(node).await?;
         let id = &view.me().id;
         if view.me().role == Role::Slave {
             self.execute(node, &["CLUSTER", "RESET"]).await?;
         }
-        self.push_topology(node, id, topology, false).await.map(drop)
+        self.push_topology(node, id, topology, PushMode::with(permit)).await.map(drop)
     }
 
     /// Reads a node's `CLUSTER NODES`. Fails unless the node has the id `id`.
@@ -305,17 +309,23 @@ impl Redis {
         node: &NodeAccess,
         view: &GossipView,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
         let followed = view.me().master.as_ref();
-        if let Some(stranger) = followed.filter(|id| !force && !is_known(topology, id)) {
+        if let Some(stranger) = followed.filter(|id| !mode.force && !is_known(topology, id)) {
             return Err(NodeError::Refused(message!(
                 "node-follows-nobody-added-here",
                 "it follows {stranger}, a node that nobody added here: adopt that with \
                  `portolan cluster sync NS/NAME --adopt`, or undo it with `portolan cluster sync NS/NAME --force`"
             )));
         }
-        self.execute(node, &["CLUSTER", "RESET"]).await?;
+        let permit = mode.permit_for(node).ok_or_else(|| {
+            NodeError::Refused(message!(
+                "node-keeps-foreign-copy",
+                "it follows another shard, and may not drop its data"
+            ))
+        })?;
+        self.execute(permit.server(), &["CLUSTER", "RESET"]).await?;
         self.rejoin(node, topology).await?;
         self.hears_of_all(node, topology).await?;
         Ok(Pushed::Changed)
@@ -357,9 +367,9 @@ impl Redis {
     async fn follow(
         &self,
         node: &NodeAccess,
-        id: &NodeId,
-        master: &NodeId,
+        (id, master): (&NodeId, &NodeId),
         topology: &Topology,
+        permit: Option<&Permit>,
     ) -> Result<Pushed, NodeError> {
         let deadline = Instant::now() + GOSSIP;
         loop {
@@ -374,10 +384,14 @@ impl Redis {
             // itself, as soon as it hears of their new owner.
             if known && (me.role == Role::Slave || me.slots.is_empty()) {
                 let replicate = command(&["CLUSTER", "REPLICATE", master.as_str()]);
+                let Some(permit) = permit else {
+                    self.invalidate_password(node).await?;
+                    return self.links.run(node, [replicate]).await.map(|()| Pushed::Changed);
+                };
                 if !self.would_miss_keys(node, &view, master, topology).await? {
                     let mut followed = self.links.run(node, [replicate.clone()]).await;
                     if matches!(followed, Err(NodeError::Refused(_)))
-                        && self.drop_migrated_keys(node, topology).await?
+                        && self.drop_migrated_keys(permit, topology).await?
                     {
                         followed = self.links.run(node, [replicate]).await;
                     }

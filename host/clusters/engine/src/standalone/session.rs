@@ -15,14 +15,14 @@ use tokio::time::{sleep, timeout};
 use super::Standalone;
 use super::mark::{Mark, check_identity};
 use super::probe::{FENCED, HELD, QUARANTINED, Reading, read, read_while_loading};
-use crate::clusterx::{Applied, PushMode, id_at};
+use crate::clusterx::{Applied, id_at};
 use crate::engine::Engine;
 use crate::info::{field, replication};
 use crate::link::{NodeConnections, command};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
 use crate::settings::require_replicas;
-use crate::topology::{Role, Topology};
+use crate::topology::{PushMode, Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-change";
@@ -54,7 +54,7 @@ const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 #[derive(Clone, Copy)]
 pub(super) enum NodeOperation<'a> {
     /// Gives the node its role and its master according to a topology.
-    Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
+    Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode<'a> },
     /// Keeps a Kvrocks replica from replicating from its master. Makes a Redis or Valkey replica abandon a full resync
     /// that it has already requested.
     Hold,
@@ -220,7 +220,7 @@ impl Session<'_> {
         &mut self,
         id: &NodeId,
         topology: &Topology,
-        mode: PushMode,
+        mode: PushMode<'_>,
     ) -> Result<(), NodeError> {
         check_identity(id, &self.before)?;
         if let ClusterState::At(version) = self.before.cluster_state
@@ -243,13 +243,13 @@ impl Session<'_> {
                 false
             }
             Some(master) => {
-                if mode.is_held && matches!(self.engine, Standalone::Kvrocks(_)) {
+                if mode.holds(self.node) && matches!(self.engine, Standalone::Kvrocks(_)) {
                     self.follow(HELD).await?;
                 } else if self.before.follows.as_ref() != Some(&master.addr) {
                     self.follow([master.addr.host(), &master.addr.port().to_string()]).await?;
                 }
                 self.require_replicas(topology.min_replicas.and(Some(0))).await?;
-                mode.is_held
+                mode.holds(self.node)
             }
         };
         self.write_mark().await?;

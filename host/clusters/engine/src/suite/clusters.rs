@@ -6,7 +6,9 @@ use super::rig::{PATIENCE, Rig, until};
 use super::{ScenarioResult, Stage, ensure, failure};
 use crate::kind::EngineKind;
 use crate::node::{ClusterState, NodeError};
+use crate::permit::Permit;
 use crate::slots::SlotSet;
+use crate::topology::PushMode;
 use crate::topology::Role;
 
 const KEYS: usize = 100;
@@ -47,12 +49,26 @@ async fn the_higher_version_wins(rig: &mut Rig<'_>) -> ScenarioResult {
     rig.settle(STEP).await?;
     let node = &rig.nodes[0];
     let engine = rig.stage.engine();
-    let pushed = engine.push(&node.access, &node.id, &old, false).await;
+    let pushed = engine
+        .push(
+            &node.access,
+            &node.id,
+            &old,
+            PushMode { force: false, permit: Some(&Permit::by_consent(&node.access)) },
+        )
+        .await;
     ensure(STEP, matches!(pushed, Err(NodeError::Refused(_))), || {
         format!("a node that knows better says {pushed:?}")
     })?;
     rig.settle(STEP).await?;
-    let forced = engine.push(&node.access, &node.id, &old, true).await;
+    let forced = engine
+        .push(
+            &node.access,
+            &node.id,
+            &old,
+            PushMode { force: true, permit: Some(&Permit::by_consent(&node.access)) },
+        )
+        .await;
     forced.map_err(|error| failure(STEP, format!("forced: {error}")))?;
     let probe = engine.probe(&node.access).await;
     let probe = probe.map_err(|error| failure(STEP, error))?;
@@ -141,7 +157,7 @@ pub async fn a_removed_replica_is_forgotten(stage: &dyn Stage) -> ScenarioResult
     rig.topology.removed.push(gone.id.clone());
     rig.topology.version += 1;
     rig.push().await;
-    let reset = stage.engine().reset(&gone.access).await;
+    let reset = stage.engine().reset(&Permit::by_consent(&gone.access)).await;
     reset.map_err(|error| failure(STEP, format!("resetting it: {error}")))?;
     rig.settle(STEP).await?;
     until(STEP, async || {

@@ -10,7 +10,9 @@ use crate::keyslot::hash_slot;
 use crate::kind::EngineKind;
 use crate::names::NodeId;
 use crate::node::{ClusterState, NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet, even_split};
+use crate::topology::PushMode;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How long a scenario waits for a cluster to reach an expected state.
@@ -115,7 +117,10 @@ impl<'a> Rig<'a> {
     pub(super) async fn push(&self) -> Vec<Result<Pushed, NodeError>> {
         let engine = self.stage.engine();
         let living = self.nodes.iter().filter(|node| node.is_alive);
-        let pushes = living.map(|node| engine.push(&node.access, &node.id, &self.topology, false));
+        let pushes = living.map(async |node| {
+            let permit = Permit::by_consent(&node.access);
+            engine.push(&node.access, &node.id, &self.topology, PushMode::with(&permit)).await
+        });
         join_all(pushes).await
     }
 

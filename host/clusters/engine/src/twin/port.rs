@@ -19,8 +19,9 @@ use crate::forks::LogComparison;
 use crate::migration::{Carried, Choice, Claim, Method, Mover, Report, Sent, StepTerms, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
-use crate::topology::{Pushed, Topology};
+use crate::topology::{PushMode, Pushed, Topology};
 
 /// The maximum latency of a request in a seeded network, in milliseconds.
 const MOST_DELAY_MS: u64 = 4;
@@ -206,17 +207,17 @@ impl EngineCommands for Twin {
         self.fence_master(node).await
     }
 
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
-        self.release_replica(node, topology).await
+    async fn release(&self, permit: &Permit, topology: &Topology) -> Result<(), NodeError> {
+        self.release_replica(permit, topology).await
     }
 
     async fn resync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
-        self.force_full_sync(replica, master, topology).await
+        self.force_full_sync(permit, master, topology).await
     }
 
     async fn persist_topology(&self, node: &NodeAccess, persist: bool) -> Result<(), NodeError> {
@@ -228,9 +229,9 @@ impl EngineCommands for Twin {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        force: bool,
+        mode: PushMode<'_>,
     ) -> Result<Pushed, NodeError> {
-        self.push_topology(node, id, topology, force).await
+        self.push_topology(node, id, topology, mode).await
     }
 
     fn mover(&self, method: Method) -> Result<Box<dyn Mover + '_>, NodeError> {
@@ -260,7 +261,8 @@ impl EngineCommands for Twin {
         self.on(node, |node| node.run.paused_until = None).await
     }
 
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    async fn reset(&self, permit: &Permit) -> Result<(), NodeError> {
+        let node = permit.server();
         self.at(node, |network| network.change(&node.addr, TwinNode::reset).ok_or_else(gone)).await
     }
 }

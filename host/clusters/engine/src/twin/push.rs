@@ -5,11 +5,12 @@ use async_trait::async_trait;
 use super::Twin;
 use super::node::Lost;
 use super::port::gone;
-use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
+use crate::clusterx::{Applied, Clusterx, id_at};
 use crate::engine::Engine;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
-use crate::topology::{Pushed, Role, Topology};
+use crate::permit::Permit;
+use crate::topology::{PushMode, Pushed, Role, Topology};
 
 /// How many no-op writes are added to a replica's log to force a full resync. Kvrocks does a full resync when a
 /// replica's sequence number is ahead of its master's.
@@ -20,17 +21,18 @@ impl Twin {
     /// master's. Returns the sequence number of the last such write.
     pub(super) async fn force_full_sync(
         &self,
-        replica: &NodeAccess,
+        permit: &Permit,
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
+        let replica = permit.server();
         let probe = self.probe(replica).await?;
         let id = id_at(&probe, topology)?;
         let mut apart = topology.clone();
         for me in apart.members.iter_mut().filter(|member| member.id == *id) {
             (me.role, me.master) = (Role::Master, None);
         }
-        self.replace_topology(replica, id, &apart, false).await?;
+        self.replace_topology(replica, id, &apart, Some(permit)).await?;
         let overtaken = async {
             let padded = self.on(replica, |node| {
                 (!node.is_full).then(|| node.data.pad(node.data.sequence() + LEAD))?;
@@ -41,7 +43,7 @@ impl Twin {
             mark.ok_or_else(|| NodeError::Refused("ERR IO error: No space left on device".into()))
         };
         let mark = overtaken.await;
-        self.replace_topology(replica, id, topology, false).await?;
+        self.replace_topology(replica, id, topology, Some(permit)).await?;
         mark
     }
 }
@@ -53,10 +55,10 @@ impl Clusterx for Twin {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        is_held: bool,
+        permit: Option<&Permit>,
     ) -> Result<(), NodeError> {
         let force = true;
-        let set = self.set_nodes(node, id, topology, PushMode { force, is_held });
+        let set = self.set_nodes(node, id, topology, PushMode { force, permit });
         set.await.map(drop)
     }
 
@@ -65,10 +67,10 @@ impl Clusterx for Twin {
         node: &NodeAccess,
         id: &NodeId,
         topology: &Topology,
-        mode: PushMode,
+        mode: PushMode<'_>,
     ) -> Result<Applied, NodeError> {
         let broken = || NodeError::unreachable("the connection broke".into());
-        let (addr, version) = (&node.addr, topology.version);
+        let (addr, version, is_held) = (&node.addr, topology.version, mode.holds(node));
         let set = self.at(node, |network| {
             let topology = network.shared(topology);
             let set = network.change(addr, |node| {
@@ -79,7 +81,7 @@ impl Clusterx for Twin {
                 let was_replica = node.role() == crate::topology::Role::Slave;
                 let pushed = node.considers(id, &topology, mode.force)?;
                 if pushed == Pushed::Changed {
-                    node.apply(id, topology, mode.is_held);
+                    node.apply(id, topology, is_held);
                     if let Some(simulation) = &self.simulation {
                         let (role, sequence) = (node.role(), node.data.sequence());
                         let held = ["", ", held"][usize::from(node.is_held)];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_engine::twin::{Lost, Twin, TwinClientError, TwinSettings};
 use portolan_engine::{
     ClusterState, Engine, EngineCommands, LogComparison, NodeAccess, NodeAddr, NodeError, NodeId,
-    Probe, Pushed, Role, SlotSet, Topology, TopologyNode,
+    Permit, Probe, PushMode, Pushed, Role, SlotSet, Topology, TopologyNode,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -68,7 +68,14 @@ impl Pair {
 
     async fn push(&self, position: usize, version: u64) -> Result<Pushed, NodeError> {
         let (node, id) = (&self.nodes[position], &self.ids[position]);
-        self.twin.push(node, id, &self.topology(version), false).await
+        self.twin
+            .push(
+                node,
+                id,
+                &self.topology(version),
+                PushMode { force: false, permit: Some(&Permit::by_consent(node)) },
+            )
+            .await
     }
 
     async fn probe(&self, position: usize) -> Result<Probe, NodeError> {
@@ -207,7 +214,8 @@ async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_co
         assert!(twin.is_linked(pair.replica()));
         assert_eq!(pair.agrees(), compares_histories);
 
-        let mark = twin.resync(replica, master, &pair.topology(1)).await.unwrap();
+        let mark =
+            twin.resync(&Permit::by_consent(replica), master, &pair.topology(1)).await.unwrap();
         assert_eq!(twin.has_resynced(replica, mark).await, Ok(false));
         sleep(SECOND).await;
         assert_eq!(twin.has_resynced(replica, mark).await, Ok(true));

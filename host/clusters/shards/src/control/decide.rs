@@ -11,6 +11,7 @@
 //! 2. `follow` accepts a master that the nodes have elected themselves, and `promoted` does the same for replica sets.
 //!    `appointment` reverts a failover whose successor does not take over.
 //! 3. `deposed` counts the writes that a former master loses. `data` decides which nodes have the shard's data.
+//!    `stray_loss` follows a former master that keeps such writes.
 //! 4. `restart` checks whether a restarted master still has its data. `latecomer` repeats that check when a silent
 //!    replica answers again.
 //! 5. `handover` replaces a fenced master, or gives it its slots back.
@@ -39,12 +40,13 @@ mod repair;
 mod restart;
 mod shortfall;
 mod state;
+mod stray_loss;
 #[cfg(test)]
 mod tests;
 mod treatment;
 pub(super) mod watch;
 
-use portolan_engine::NodeId;
+use portolan_engine::{MasterData, NodeId};
 use portolan_types::{Message, message};
 
 pub(crate) use self::data::note_versions;
@@ -119,8 +121,8 @@ pub(super) struct RoundPlan {
     pub(super) refusals: Vec<(usize, Message)>,
     /// Restarted masters whose data the leader trusts from this probe round on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
-    /// Masters that may have less data than their replicas, either now or, if they are down, once they come back.
-    pub(super) suspects: Vec<NodeId>,
+    /// What is known about the data of each master. The permits of the repairs rest on that.
+    pub(super) masters: Vec<(NodeId, MasterData)>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
     unchecked: Vec<NodeId>,
     /// Replicas that were promoted outside Portolan. They are not demoted until it is known whether their master is
@@ -147,7 +149,7 @@ impl RoundPlan {
             notices: vec![],
             refusals: vec![],
             trusted: vec![],
-            suspects: vec![],
+            masters: vec![],
             unchecked: vec![],
             undecided: vec![],
             failed_successors: vec![],
@@ -176,7 +178,7 @@ impl RoundPlan {
         for replica in &self.spoilt_copies {
             health.forget_resync(replica);
         }
-        for master in &self.suspects {
+        for (master, _) in self.masters.iter().filter(|(_, it)| *it == MasterData::InDoubt) {
             health.suspect(master);
         }
         for replica in &self.failed_successors {
@@ -235,6 +237,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
     for shard in current {
         let steps = [
             shortfall::decide,
+            stray_loss::decide,
             follow::decide,
             promoted::decide,
             appointment::decide,

@@ -108,11 +108,11 @@ impl ReplicaHolds {
 
     pub(super) async fn withhold(
         &self,
-        cluster: &Cluster,
+        desired: &DesiredTopology,
         node: &Node,
         withholds: bool,
     ) -> Result<(), NodeError> {
-        let process = self.nodes.door(cluster).withhold(node, withholds).await;
+        let process = self.nodes.door_for(desired).withhold(node, withholds).await;
         let process = process.inspect_err(|_| self.doubt(node))?;
         let withholding = &mut self.holds.lock().withholding;
         match withholds {
@@ -141,7 +141,7 @@ impl ReplicaHolds {
         if is_outdated() {
             return Ok(());
         }
-        let door = self.nodes.door(&desired.cluster);
+        let door = self.nodes.door_for(desired);
         door.release(node, &desired.topology).await?;
         if is_outdated() {
             return door.hold(node).await;

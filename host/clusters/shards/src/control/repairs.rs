@@ -3,7 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use portolan_engine::{ClusterState, NodeError, NodeId, Pushed, Topology, TopologyNode};
+use portolan_engine::{
+    ClusterState, MasterData, NodeError, NodeId, Pushed, Topology, TopologyNode,
+};
 use portolan_types::{Joined as _, Message, ToMessage as _, message};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -136,6 +138,7 @@ impl RepairTasks {
         &mut self,
         cluster: &Cluster,
         mut repairs: Vec<(Node, Repair)>,
+        masters: Vec<(NodeId, MasterData)>,
         probed_at: Instant,
     ) -> Result<(), ShardsError> {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
@@ -147,7 +150,7 @@ impl RepairTasks {
             return Ok(());
         }
         let desired = self.repairer.nodes.desired(&self.repairer.cluster_ref, cluster).await;
-        let desired = Arc::new(desired?);
+        let desired = Arc::new(desired?.knowing(masters));
         for (node, repair) in repairs {
             self.busy.insert(node.id.clone());
             let (repairer, desired) = (self.repairer.clone(), Arc::clone(&desired));
@@ -190,7 +193,7 @@ impl Repairer {
                 let _ = self.holder.fence(&desired.cluster, node).await;
                 RepairResult::Nothing
             }
-            Repair::Withhold(withholds) => match self.holder.withhold(&desired.cluster, node, withholds).await {
+            Repair::Withhold(withholds) => match self.holder.withhold(desired, node, withholds).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-told-whether-send-copies", "{addr} cannot be told whether to send copies of its data: it {error}")),
             },
@@ -202,7 +205,7 @@ impl Repairer {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-be-made-read-only", "{addr} may be a second master, and cannot be made read-only: it {error}")),
             },
-            Repair::Resync => RepairResult::Resync(self.nodes.door(&desired.cluster).resync(node, &desired.topology).await.map_err(|error| {
+            Repair::Resync => RepairResult::Resync(self.nodes.door_for(desired).resync(node, &desired.topology).await.map_err(|error| {
                 message!("cluster-could-not-resynchronised", "{addr} could not be resynchronised: it {error}; if that lasts, stop it, empty its data \
                      directory and start it again, with the same `use-rsid-psync` as its master")
             })),

@@ -301,7 +301,12 @@ impl<'a> Rounds<'a> {
                 self.hold_successors(&stored.document, &plan.cluster, &observation.seen),
                 self.count_lost_writes(&stored.document, &plan.uncounted)
             );
-            plan.events.extend(lost);
+            for (index, event) in lost {
+                if !observation.evidence[index].keeps_nothing {
+                    plan.cluster.shards[index].note_stray_loss(&event);
+                }
+                plan.events.push(event);
+            }
             match self.commit(&stored, &plan.cluster, &plan.events).await {
                 Ok(after) => stored = after,
                 Err(error) => {
@@ -329,7 +334,8 @@ impl<'a> Rounds<'a> {
         // Update the tasks that hold connections to the masters before sending any repair command. Those tasks block
         // the writes of a replaced master, which must happen before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
-        result = result.and(self.repairs.start(&stored.document, plan.repairs, began).await);
+        result = result
+            .and(self.repairs.start(&stored.document, plan.repairs, plan.masters, began).await);
         if observation.is_settled && stored.document.version == probed.document.version {
             let (place, probes) =
                 ((self.nodes, self.cluster_ref), (&stored.document, &*observation.seen));
@@ -371,12 +377,12 @@ impl<'a> Rounds<'a> {
         &self,
         cluster: &Cluster,
         uncounted: &[(usize, Node, u64)],
-    ) -> Vec<NewEvent> {
+    ) -> Vec<(usize, NewEvent)> {
         let counted = uncounted.iter().map(|(index, master, so_far)| async move {
             // The first count stands if the master refuses the fence or has ended again.
             let _ = self.nodes.in_time(cluster, self.holder.fence(cluster, master)).await;
             let writes = self.nodes.writes_since_start(cluster, master).await;
-            taken_since_start(*index, master, writes.unwrap_or(0).max(*so_far))
+            Some((*index, taken_since_start(*index, master, writes.unwrap_or(0).max(*so_far))?))
         });
         join_all(Vec::from_iter(counted)).await.into_iter().flatten().collect()
     }

@@ -83,6 +83,7 @@ impl Cluster {
             sentinel_login: None,
             is_watched: false,
             is_restored: false,
+            is_fenced_by_default: false,
             tag: None,
         }
     }
@@ -100,7 +101,8 @@ impl Cluster {
                 Some(at) => {
                     let old = former.swap_remove(at);
                     (shard.id, shard.traits) = (old.id, old.traits);
-                    (shard.forks, shard.loss) = (old.forks, old.loss);
+                    (shard.forks, shard.loss, shard.stray_loss) =
+                        (old.forks, old.loss, old.stray_loss);
                     let master = |nodes: &[Node]| {
                         let mut nodes = nodes.iter();
                         nodes.find(|node| node.role == Role::Master).map(|node| node.id.clone())
@@ -347,6 +349,7 @@ impl Cluster {
         shard.is_switching = true;
         shard.handover = None;
         shard.loss.take_if(|loss| loss.kept_by.is_some());
+        shard.stray_loss.take_if(|loss| loss.is_accepted);
         if let Some(sequence) = sequence {
             shard.forks.add(version, sequence);
         }
@@ -396,7 +399,7 @@ impl Cluster {
             ClusterMode::Sharded => u32::MAX,
             ClusterMode::ReplicaSet => self.shards[index].following(),
         };
-        let allowed = self.settings.min_replicas_to_write.or(self.min_replicas.and(Some(0)));
+        let allowed = self.wanted_replicas().or(self.min_replicas.and(Some(0)));
         let required = allowed.map(|allowed| allowed.min(following));
         if required != self.min_replicas && !self.is_watched {
             self.min_replicas = required;

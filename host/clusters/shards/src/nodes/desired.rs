@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use portolan_engine::{NodeId, ReplicaHistory, Role, SlotRange, SlotSet, Topology, TopologyNode};
+use portolan_engine::{
+    MasterData, NodeId, ReplicaHistory, Role, SlotRange, SlotSet, Topology, TopologyNode,
+};
 
 use crate::model::Cluster;
 use crate::moves::{Job, JobState};
@@ -13,6 +15,8 @@ pub(crate) struct DesiredTopology {
     /// The topology for all nodes except masters that are fenced for a handover.
     pub(crate) topology: Topology,
     moving: Vec<Job>,
+    /// What the caller has just found out about the data of masters.
+    pub(super) masters: Vec<(NodeId, MasterData)>,
 }
 
 impl DesiredTopology {
@@ -20,7 +24,11 @@ impl DesiredTopology {
     pub(crate) fn new(cluster: Cluster, mut jobs: Vec<Job>) -> Self {
         let topology = topology_of(&cluster, &jobs);
         jobs.retain(Job::is_running);
-        Self { topology, cluster, moving: jobs }
+        Self { topology, cluster, moving: jobs, masters: vec![] }
+    }
+
+    pub(crate) fn knowing(self, masters: Vec<(NodeId, MasterData)>) -> Self {
+        Self { masters, ..self }
     }
 
     /// The topology for one node. A master in a handover gets a topology in which its successor already owns its slots.

@@ -7,6 +7,7 @@
 //! * **Authority.** Portolan acts on its own only in a cluster that no [`Rival`] controls. That restriction does not
 //!   apply to an operator's order, or to undoing Portolan's own changes. A cluster that is only watched gets no command
 //!   at all.
+//! * **Permit.** A command that can overwrite data needs a [`Permit`]. The door gathers the facts, and the permit judges them.
 //! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients
 //!   depends on the probe history, so `control::decide` weighs that.
 
@@ -15,16 +16,18 @@ use std::time::Duration;
 
 use portolan_consensus::Consistency;
 use portolan_engine::{
-    Carried, ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Method, NodeAccess,
-    NodeError, Probe, Profile, Pushed, RoleSwitch, Sent, SlotRange, SlotSet, StandingConnection,
-    TopKeys, Topology, Transfer,
+    Carried, Case, ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Erasure,
+    HiddenKeys, MasterData, Method, NodeAccess, NodeAddr, NodeError, NodeId, Permit, Probe,
+    Profile, PushMode, Pushed, RoleSwitch, Sent, SlotRange, SlotSet, StandingConnection, TopKeys,
+    Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
-use super::Nodes;
+use super::{DesiredTopology, Nodes};
+use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::keys;
-use crate::model::{Cluster, Node, Rival};
+use crate::model::{Cluster, Node, Outage, Rival};
 use crate::names::ClusterRef;
 
 /// On what authority Portolan sends a command to a database node.
@@ -51,11 +54,17 @@ impl Warrant {
 pub(crate) struct Door<'a> {
     nodes: &'a Nodes,
     cluster: &'a Cluster,
+    /// What the caller has just found out about the data of masters.
+    masters: &'a [(NodeId, MasterData)],
 }
 
 impl Nodes {
     pub(crate) fn door<'a>(&'a self, cluster: &'a Cluster) -> Door<'a> {
-        Door { nodes: self, cluster }
+        Door { nodes: self, cluster, masters: &[] }
+    }
+
+    pub(crate) fn door_for<'a>(&'a self, desired: &'a DesiredTopology) -> Door<'a> {
+        self.door(&desired.cluster).knowing(&desired.masters)
     }
 
     /// The door to a server that an operator has named as a new node, and that has answered with `probe`. Fails if its
@@ -75,7 +84,8 @@ impl Nodes {
         }
         Ok(Newcomer {
             commands: self.engines.commands(kind, mode),
-            access: pinned(server.clone(), probe),
+            addr: addr.clone(),
+            permit: Permit::by_consent(&pinned(server.clone(), probe)),
         })
     }
 }
@@ -83,18 +93,19 @@ impl Nodes {
 /// Sends commands to a server that is about to become a node.
 pub(crate) struct Newcomer<'a> {
     commands: &'a dyn EngineCommands,
-    access: NodeAccess,
+    addr: NodeAddr,
+    permit: Permit,
 }
 
 impl Newcomer<'_> {
     /// Clears the leftovers of a former cluster.
     pub(crate) async fn reset(self) -> Result<(), ShardsError> {
-        self.commands.reset(&self.access).await.map_err(ShardsError::node(&self.access.addr))
+        self.commands.reset(&self.permit).await.map_err(ShardsError::node(&self.addr))
     }
 
     /// Gives a new id to an empty server that returns to the cluster from which it was removed.
     pub(crate) async fn renew_id(self) -> Result<(), ShardsError> {
-        self.commands.renew_id(&self.access).await.map_err(ShardsError::node(&self.access.addr))
+        self.commands.renew_id(&self.permit).await.map_err(ShardsError::node(&self.addr))
     }
 }
 
@@ -112,6 +123,17 @@ impl<'a> Door<'a> {
         match self.cluster.rival().filter(|_| warrant == Warrant::Own) {
             Some(rival) => Err(left_to(rival)),
             None => Ok(()),
+        }
+    }
+
+    /// Checks that Portolan may send a topology. While Sentinels control the roles, it may send one that keeps the node's role,
+    /// and so merely refreshes its tag. That includes any for a new node, because the Sentinels do not know it.
+    fn check_role_authority(self, node: &Node, probe: &Probe) -> Result<(), NodeError> {
+        let is_settled =
+            self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, probe));
+        match self.cluster.rival() {
+            Some(Rival::Sentinels) if is_settled => Ok(()),
+            _ => self.check_authority(Warrant::Own),
         }
     }
 
@@ -169,53 +191,121 @@ impl<'a> Door<'a> {
         self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
     }
 
-    /// Fails if the node cannot load its master's snapshot format. Making it follow that master would destroy its data
-    /// for nothing. A replica drops its own data before it tries to load a snapshot.
-    async fn check_benefit_of_following(
+    pub(super) fn knowing(self, masters: &'a [(NodeId, MasterData)]) -> Self {
+        Self { masters, ..self }
+    }
+
+    /// Asks for the permit to overwrite the process that has answered `probe`. `is_in_doubt` says that its master has just been
+    /// found to be unchecked.
+    fn permit(
+        self,
+        erasure: Erasure,
+        (node, server, probe): (&Node, &NodeAccess, &Probe),
+        is_in_doubt: bool,
+    ) -> Result<Permit, NodeError> {
+        let shard = self.cluster.shard_of(&node.id);
+        let (shard, master) =
+            shard.and_then(|it| Some((it, it.master()?))).ok_or_else(no_master)?;
+        if erasure != Erasure::Follow && self.cluster.rival() == Some(Rival::Sentinels) {
+            // The operator has left it to the Sentinels who copies whom, so no restraint may stay.
+            return Ok(Permit::by_consent(server));
+        }
+        let master_data = match self.masters.iter().find(|(id, _)| *id == master.id) {
+            _ if is_in_doubt => MasterData::InDoubt,
+            Some((_, found)) if *found != MasterData::Unknown => *found,
+            _ if master.outage == Some(Outage::Stranger) => MasterData::InDoubt,
+            _ => MasterData::Unknown,
+        };
+        let case = Case {
+            server,
+            probe,
+            master: &master.addr,
+            master_data,
+            follows_master: shard.is_followed_by(probe),
+            is_keeper: shard.is_kept_by(node),
+            is_given_up: node.needs_resync || node.strayed_at > 0,
+        };
+        let permit = Permit::ask(erasure, case);
+        tracing::debug!(addr = %node.addr, ?erasure, ground = ?permit.as_ref().map(Permit::ground), "a permit was asked for");
+        permit
+    }
+
+    async fn admit_erasure(
         self,
         node: &Node,
-        access: &NodeAccess,
-        probe: &Probe,
-    ) -> Result<(), NodeError> {
+        erasure: Erasure,
+    ) -> Result<(NodeAccess, Permit), NodeError> {
+        let (access, probe) = self.identify(node).await?;
+        let permit = self.permit(erasure, (node, &access, &probe), false)?;
+        Ok((access, permit))
+    }
+
+    /// Probes the master of a replica set that a node is about to turn to, and returns whether its data is in doubt. Fails if
+    /// the node cannot load that master's snapshots, because a replica drops its own data before it tries.
+    async fn examine_new_master(
+        self,
+        cluster_ref: &ClusterRef,
+        (node, access, probe): (&Node, &NodeAccess, &Probe),
+    ) -> Result<bool, NodeError> {
         let turns = |master: &&Node| probe.follows.as_ref() != Some(&master.addr);
         let is_set = probe.release.is_some() && !self.cluster.mode.is_sharded();
         let Some(master) = self.master_of(node).filter(turns).filter(|_| is_set) else {
-            return Ok(());
+            return Ok(false);
         };
-        let theirs = self.nodes.probe(self.cluster, master).await.ok();
-        let Some(reason) = theirs.and_then(|theirs| cannot_copy(probe, &theirs)) else {
-            return Ok(());
+        let theirs = match self.nodes.probe(self.cluster, master).await {
+            Ok(theirs) => theirs,
+            Err(error) => return Ok(matches!(error, NodeError::Stranger(_) | NodeError::Loading)),
         };
-        if probe.is_unfenced_master() && node.synced_at > 0 {
-            self.commands()?.fence(access).await?;
+        if let Some(reason) = cannot_copy(probe, &theirs) {
+            if probe.is_unfenced_master() && node.synced_at > 0 {
+                self.commands()?.fence(access).await?;
+            }
+            return Err(NodeError::Unsupported(reason));
         }
-        Err(NodeError::Unsupported(reason))
+        let readings = Readings::load(&self.nodes.store, cluster_ref).await;
+        Ok(readings.ok().is_none_or(|it| it.unchecked(master, &theirs).is_some()))
     }
 }
 
 /// The commands that change a node's cluster topology or its role (master or replica).
 impl Door<'_> {
     /// Sends a topology to a node. `force` skips two safety checks. One ensures that no other controller manages the
-    /// node. The other ensures that the node can load its master's snapshot format.
+    /// node. The other ensures that the node can load its master's snapshot format. A replica that gets no permit is held.
     pub(crate) async fn push(
         self,
+        cluster_ref: &ClusterRef,
         node: &Node,
         topology: &Topology,
         force: bool,
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
+        let (server, mut is_in_doubt) = ((node, &access, &probe), false);
         if !force {
-            // While Redis Sentinels control the roles in this replica set, send only a topology that keeps the node's
-            // role. Such a topology merely refreshes the node id that Portolan stores on the server. This rule does not
-            // apply to a new node, because the Sentinels do not know it.
-            let is_settled =
-                self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
-            if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
-                self.check_authority(Warrant::Own)?;
-            }
-            self.check_benefit_of_following(node, &access, &probe).await?;
+            self.check_role_authority(node, &probe)?;
+            is_in_doubt = self.examine_new_master(cluster_ref, server).await?;
         }
-        self.commands()?.push(&access, &node.id, topology, force).await
+        let permit = self.permit(Erasure::Follow, server, is_in_doubt).ok();
+        let mode = PushMode { force, permit: permit.as_ref() };
+        let pushed = self.commands()?.push(&access, &node.id, topology, mode).await;
+        let is_second_master = probe.is_unfenced_master() && node.version_ahead.is_none();
+        if permit.is_none() && is_second_master && matches!(pushed, Err(NodeError::Refused(_))) {
+            // It cannot be held, and must not go on taking writes either.
+            self.commands()?.fence(&access).await?;
+        }
+        pushed
+    }
+
+    /// Lets a master take writes without replicas again.
+    pub(super) async fn lower_write_quorum(
+        self,
+        master: &Node,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        let (access, probe) = self.identify(master).await?;
+        self.check_role_authority(master, &probe)?;
+        let topology = Topology { min_replicas: Some(0), ..topology.clone() };
+        let mode = PushMode { force: false, permit: None };
+        self.commands()?.push(&access, &master.id, &topology, mode).await.map(drop)
     }
 
     pub(crate) async fn take_over(
@@ -239,21 +329,23 @@ impl Door<'_> {
 
     pub(crate) async fn resync(self, node: &Node, topology: &Topology) -> Result<u64, NodeError> {
         self.check_authority(Warrant::Own)?;
-        let master = self.master_of(node).ok_or_else(|| {
-            NodeError::Refused(message!("cluster-it-has-no-master", "it has no master"))
-        })?;
+        let master = self.master_of(node).ok_or_else(no_master)?;
         let ((replica, ours), (master, theirs)) =
             tokio::try_join!(self.identify(node), self.identify(master))?;
         match unreadable_format(&ours, &theirs) {
             Some(reason) => Err(NodeError::Unsupported(reason)),
-            None => self.commands()?.resync(&replica, &master, topology).await,
+            None => {
+                let permit = self.permit(Erasure::Resync, (node, &replica, &ours), false)?;
+                self.commands()?.resync(&permit, &master, topology).await
+            }
         }
     }
 
     /// Makes a node that was removed from the cluster stop replicating and serving slots. `rest` is the topology of the
     /// remaining nodes.
     pub(crate) async fn detach(self, node: &Node, rest: &Topology) -> Result<(), NodeError> {
-        self.commands()?.detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
+        let permit = Permit::by_consent(&self.admit(node, Warrant::Ordered).await?);
+        self.commands()?.detach(&permit, &node.id, rest).await
     }
 
     /// Has a Sentinel replace `master`, which it knows by `name`.
@@ -275,15 +367,16 @@ impl Door<'_> {
     /// the answer of the server for which the operator vouches.
     pub(crate) async fn reset_vouched(self, node: &Node, probe: &Probe) -> Result<(), NodeError> {
         let (_, access) = self.nodes.reach(self.cluster, node)?;
-        self.commands()?.reset(&pinned(access, probe)).await
+        self.commands()?.reset(&Permit::by_consent(&pinned(access, probe))).await
     }
 
     pub(crate) async fn try_disk(self, node: &Node) -> Result<DiskRoom, NodeError> {
         self.commands()?.try_disk(&self.admit(node, Warrant::Ordered).await?).await
     }
 
+    /// Takes the tag from a node of a replica set that an operator has let go.
     pub(crate) async fn reset(self, node: &Node) -> Result<(), NodeError> {
-        self.commands()?.reset(&self.admit(node, Warrant::Undo).await?).await
+        self.commands()?.reset(&Permit::by_consent(&self.admit(node, Warrant::Undo).await?)).await
     }
 }
 
@@ -323,7 +416,9 @@ impl Door<'_> {
     }
 
     pub(crate) async fn release(self, node: &Node, topology: &Topology) -> Result<(), NodeError> {
-        self.commands()?.release(&self.admit(node, Warrant::Undo).await?, topology).await
+        self.commands()?
+            .release(&self.admit_erasure(node, Erasure::Release).await?.1, topology)
+            .await
     }
 
     /// Tells a master to stop or to resume sending full copies of its data to replicas. Returns the id of the server
@@ -333,8 +428,12 @@ impl Door<'_> {
         node: &Node,
         withholds: bool,
     ) -> Result<Option<String>, NodeError> {
-        let access = self.admit(node, Warrant::to_impose(withholds)).await?;
-        self.commands()?.withhold(&access, withholds).await.map(|()| access.process)
+        if withholds {
+            let access = self.admit(node, Warrant::Own).await?;
+            return self.commands()?.withhold(&access).await.map(|()| access.process);
+        }
+        let (access, permit) = self.admit_erasure(node, Erasure::SendCopies).await?;
+        self.commands()?.send_copies(&permit).await.map(|()| access.process)
     }
 
     pub(crate) async fn fence(self, node: &Node) -> Result<(), NodeError> {
@@ -503,6 +602,17 @@ impl Door<'_> {
         self.commands()?.take_back(&self.admit_both(transfer, Warrant::Undo).await?, slots).await
     }
 
+    pub(crate) async fn settle_hidden_keys(
+        self,
+        transfer: &Transfer,
+        fate: HiddenKeys,
+    ) -> Result<u64, NodeError> {
+        let transfer = self.admit_both(transfer, Warrant::Ordered).await?;
+        self.commands()?
+            .settle_hidden_keys(&Permit::by_consent(&transfer.source), &transfer, fate)
+            .await
+    }
+
     async fn admit_both(
         self,
         transfer: &Transfer,
@@ -539,6 +649,10 @@ impl Door<'_> {
     pub(crate) async fn free_clients(self, node: &Node, ago: Duration) -> Result<usize, NodeError> {
         self.commands()?.free_clients(&self.admit(node, Warrant::Undo).await?, ago).await
     }
+}
+
+fn no_master() -> NodeError {
+    NodeError::Refused(message!("cluster-it-has-no-master", "it has no master"))
 }
 
 fn left_to(rival: Rival) -> NodeError {

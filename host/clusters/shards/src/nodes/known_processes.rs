@@ -20,6 +20,8 @@ pub(super) enum Finding {
     OtherLog,
     /// It has started from other files than the node had written.
     Restored,
+    /// It has no keys in the slots of other shards.
+    HidesNoKeys,
 }
 
 struct KnownProcess {

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::Nodes;
 use crate::control::{COMPARE, Readings, Restarted};
-use crate::model::Node;
+use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
 /// Whether a replica's data would be overwritten if it were allowed to copy its master.
@@ -37,15 +37,11 @@ impl Copies<'_> {
         if replica.is_linked || replica.is_empty() {
             return Danger::None;
         }
-        match &self.shard.shard.loss {
-            Some(loss) if loss.is_keeper_given_up() => return Danger::None,
-            Some(loss)
-                if loss.kept_by.as_ref() == Some(&node.addr)
-                    || node.needs_resync && !loss.is_accepted =>
-            {
-                return Danger::Evident;
-            }
-            _ => {}
+        if self.shard.shard.is_kept_by(node) {
+            return Danger::Evident;
+        }
+        if self.shard.shard.loss.as_ref().is_some_and(Loss::is_keeper_given_up) {
+            return Danger::None;
         }
         match self.shard.master() {
             Some((master, Ok(now))) => match self.lacks((master, now), (node, replica)).await {

@@ -2,7 +2,9 @@
 //! when the last member stops.
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, EngineKind, MARK_LIBRARY, NodeError, Probe, Role, Topology};
+use portolan_engine::{
+    ClusterState, EngineKind, MARK_LIBRARY, MasterData, NodeError, NodeId, Probe, Role,
+};
 use portolan_types::{Message, message};
 
 use super::last_copy::{Copies, Danger};
@@ -218,7 +220,8 @@ impl Nodes {
         node: &Node,
         probe: &Probe,
     ) -> Result<Vec<Message>, NodeError> {
-        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
+        let judged = judged_master(copies.shard);
+        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster).knowing(&judged));
         let (addr, command) = (&node.addr, release_command(copies.shard, node));
         self.lift_stored_restraints(cluster, node).await?;
         let is_deposed = node.role == Role::Slave && probe.role == Role::Master;
@@ -245,8 +248,7 @@ impl Nodes {
             door.release(node, &desired.topology).await?;
         }
         if cluster.min_replicas > Some(0) && node.role == Role::Master {
-            let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
-            door.push(node, &unfenced, false).await?;
+            door.lower_write_quorum(node, &desired.topology).await?;
         }
 
         if !cluster.mode.is_sharded() {
@@ -296,7 +298,8 @@ impl Nodes {
         node: &Node,
         probe: &Probe,
     ) -> Result<Remaining, NodeError> {
-        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
+        let judged = judged_master(copies.shard);
+        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster).knowing(&judged));
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
@@ -336,6 +339,13 @@ impl Nodes {
         );
         [text].into_iter().chain((!values.is_empty()).then_some(rest)).collect()
     }
+}
+
+/// The evidence for the permits of a shard whose [`Danger`] is low enough.
+fn judged_master(shard: ProbedShard<'_>) -> Vec<(NodeId, MasterData)> {
+    let data =
+        |seen: &ProbeResult| if seen.is_ok() { MasterData::Sound } else { MasterData::Elsewhere };
+    Vec::from_iter(shard.master().map(|(master, seen)| (master.id.clone(), data(seen))))
 }
 
 /// The command with which an operator lets a stopped replica replicate again. For Kvrocks it names the master, because

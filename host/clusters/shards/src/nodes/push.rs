@@ -357,14 +357,16 @@ impl Nodes {
             // Whoever has stored the newer topology sends it to all nodes.
             return Ok(Pushed::Unchanged);
         }
-        let door = self.door(&desired.cluster);
+        let door = self.door_for(desired);
         // Keep automatic failover disabled on the replicas of a migration's source until the migration ends, because a
         // new master would not know which slots are half moved.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
         let push = async |topology: &Topology| {
-            door.push(node, topology, force).await.map_err(ShardsError::node(&node.addr))
+            door.push(cluster_ref, node, topology, force)
+                .await
+                .map_err(ShardsError::node(&node.addr))
         };
         let mut topology = desired.of(&node.id);
         if self.is_uncounted_master(&desired.cluster, node).await {
@@ -516,6 +518,7 @@ impl Nodes {
                  master until it is resynchronised, which follows when its master is stable"
             ),
         };
+        let is_cache = self.files.get(&node.id).is_some_and(|it| it.keeps_nothing);
         let noted = self.store.update(cluster_ref, |cluster| {
             let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
                 return Ok(vec![]);
@@ -536,11 +539,15 @@ impl Nodes {
                     "cluster-only-another-node-master",
                     "only {addr} has them, and another node is the master"
                 );
-                events.push(writes_lost(
+                let lost = writes_lost(
                     index,
                     &message!("cluster-up-to-writes", "up to {writes} writes"),
                     &cause,
-                ));
+                );
+                if !is_cache {
+                    cluster.shards[index].note_stray_loss(&lost);
+                }
+                events.push(lost);
             }
             cluster.change_node(&node.id, |node| {
                 node.needs_resync |= !drops_them;

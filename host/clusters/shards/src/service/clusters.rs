@@ -159,11 +159,16 @@ impl Provisioner {
                 replica.outage = Some(Outage::Behind);
             }
         }
+        self.choose_fence(&mut cluster).await;
         self.store_new(&cluster_ref, &cluster).await?;
         let blockers = self.rehearse_new(&cluster_ref, &cluster).await;
         // The mark comes before the replicas do, so that their first copy has it.
         self.nodes.mark_first(&cluster).await;
-        let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+        let mut push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
+        push.notes.extend(
+            super::default_fence::advice(&cluster)
+                .map(|it| it.filled(&[("NS/NAME", &cluster_ref)])),
+        );
         Ok(PushReport {
             warnings: [self.first_warnings(&cluster).await, blockers].concat(),
             ..push
@@ -191,6 +196,7 @@ impl Provisioner {
         report.warnings.splice(..0, self.first_warnings(cluster).await);
         report.warnings.extend(self.rehearse_new(cluster_ref, cluster).await);
         report.notes.extend(tag_advice(cluster));
+        report.notes.extend(super::default_fence::advice(cluster));
         report
     }
 

@@ -1,12 +1,12 @@
 //! The operator's decisions about a server whose data Portolan would not overwrite or trust by itself.
 
-use portolan_engine::{DataUnit, EngineKind, Probe, Role};
+use portolan_engine::{DataUnit, EngineKind, HiddenKeys, Probe, Role};
 use portolan_types::message;
 
 use super::{Configurator, PushReport};
 use crate::error::ShardsError;
-use crate::events::{EventKind, NewEvent};
-use crate::model::{Cluster, Loss, Node};
+use crate::events::{EventKind, NewEvent, writes_lost};
+use crate::model::{Cluster, Loss, Node, StrayLoss};
 
 impl Configurator {
     /// Accepts the server that answers at a node's address as that node, whatever its data. If the node is a replica,
@@ -63,15 +63,70 @@ impl Configurator {
                 id = job.id
             )));
         }
+        let slots = self.nodes.slots_missing_from_backup(cluster, node, &queue).await?;
+        let uncovered = (!slots.is_empty()).then(|| {
+            let cause = message!(
+                "cluster-backup-predates-migration",
+                "the backup of {addr} seems older than their migration, so look for them in the backup of the shard that they came from"
+            );
+            writes_lost(index, &message!("cluster-keys-of-slots", "keys of the slots {slots}"), &cause)
+        });
         let after = self.store.update(&cluster_ref, |cluster| {
             cluster.check_managed()?;
             cluster.change_node(&node.id, |it| it.adopted.clone_from(&probe.process));
-            let_win(cluster, node, probe.sequence)
+            let events = let_win(cluster, node, probe.sequence)?;
+            if let Some(event) = &uncovered {
+                cluster.shards[index].stray_loss = None;
+                cluster.shards[index].note_stray_loss(event);
+            }
+            Ok(events.into_iter().chain(uncovered.clone()).collect())
         });
         let after = after.await?;
         // Nodes that are down, as during a restore, get the topology from the leader.
         let is_concerned = |it: &Node| it.id == node.id || it.outage.is_none() && !it.needs_resync;
-        Ok(self.nodes.push_to(&cluster_ref, &after, false, is_concerned).await)
+        let mut push = self.nodes.push_to(&cluster_ref, &after, false, is_concerned).await;
+        push.warnings.extend(uncovered.map(|(_, text)| text));
+        Ok(push)
+    }
+
+    /// Takes from the master of a shard the keys that it has in the slots of other shards.
+    ///
+    /// # Errors
+    /// [`ShardsError::Conflict`] while slots are moving. After any other error, the request can be repeated.
+    pub async fn settle_hidden_keys(
+        &self,
+        namespace: &str,
+        name: &str,
+        index: usize,
+        fate: HiddenKeys,
+    ) -> Result<(), ShardsError> {
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
+        let cluster = &stored.document;
+        let Some(holder) = cluster.shard(index)?.master() else { return Ok(()) };
+        let (slots, keys) =
+            self.nodes.hidden_keys((&cluster_ref, cluster), holder).await?.ok_or_else(|| {
+                ShardsError::Conflict(message!(
+                    "cluster-hidden-keys-wait",
+                    "slots are moving or are half moved; finish that first"
+                ))
+            })?;
+        let mut returned = 0;
+        for (shard, owner) in cluster.shards.iter().filter_map(|it| Some((it, it.master()?))) {
+            for range in slots.common(&shard.slots).ranges() {
+                let transfer = self.nodes.transfer(cluster, *range, holder, owner)?;
+                let settled = self.nodes.door(cluster).settle_hidden_keys(&transfer, fate).await;
+                returned += settled.map_err(ShardsError::node(&holder.addr))?;
+            }
+        }
+        let text = message!(
+            "cluster-hidden-keys-settled",
+            "of the {keys} keys that {addr} had in slots of other shards, {returned} have gone to their owners, and the rest is deleted",
+            addr = holder.addr
+        );
+        match keys {
+            0 => Ok(()),
+            _ => self.store.record(&cluster_ref, &[(EventKind::Resynced, text)]).await.map(drop),
+        }
     }
 
     /// Probes the server at a node's address as if it were adopted. That fails if it has the id, the tag or the data
@@ -117,6 +172,8 @@ fn let_win(
         message!("cluster-operator-kept-data", "an operator has chosen the data of {addr}");
     let loss = Loss::new(0, DataUnit::Writes, reason.clone());
     shard.loss = Some(Loss { kept_by: Some(addr.clone()), is_accepted: true, ..loss });
+    shard.stray_loss =
+        Some(StrayLoss { reports: vec![], kept_by: vec![winner.id.clone()], is_accepted: true });
     let text = message!(
         "cluster-master-by-its-data",
         "{addr} is the master of shard {index}, because {reason}"

@@ -116,6 +116,7 @@ impl Provisioner {
         }
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
+        self.choose_fence(&mut cluster).await;
         let mut report = PushReport::default();
         if cluster.mode.is_sharded() || cluster.is_watched {
             report = reached(&cluster, &self.nodes.probe_all(&cluster).await)?;

@@ -88,6 +88,7 @@ impl Inventory {
         }
         if cluster.uses_gossip() && !cluster.is_watched {
             self.add_open_slots(cluster_ref, view, cluster, &seen).await?;
+            self.add_hidden_keys(cluster_ref, view, cluster, &seen).await?;
         }
         self.add_refusals(cluster_ref, view).await?;
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
@@ -129,6 +130,30 @@ impl Inventory {
                 events.iter().rfind(|it| it.text.datum("addr") == Some(master.addr.as_str()));
             shard.failover_refusal =
                 last.filter(|it| it.kind == EventKind::FailoverRefused).map(|it| it.text.clone());
+        }
+        Ok(())
+    }
+
+    /// Adds the keys that masters have in the slots of other shards, if any slot has ever moved.
+    async fn add_hidden_keys(
+        &self,
+        cluster_ref: &ClusterRef,
+        view: &mut ClusterView,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) -> Result<(), ShardsError> {
+        if self.store.jobs(cluster_ref).await?.is_empty() {
+            return Ok(());
+        }
+        let asked = cluster.probed(seen).map(|shard| async move {
+            let (master, seen) = shard.master()?;
+            let probe = seen.as_ref().ok().filter(|it| it.role == Role::Master)?;
+            self.nodes
+                .hidden_keys_advice((cluster_ref, cluster), shard.index, (master, probe))
+                .await
+        });
+        for (view, advice) in view.shards.iter_mut().zip(join_all(Vec::from_iter(asked)).await) {
+            view.hidden_keys = advice;
         }
         Ok(())
     }

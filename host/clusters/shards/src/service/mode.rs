@@ -49,7 +49,10 @@ impl Provisioner {
         Ok(TakeoverPreview {
             warnings: self.nodes.warnings(&cluster, nodes).await,
             mode: Mode::of(cluster.is_watched),
-            changes: changes(&cluster),
+            changes: changes(&cluster)
+                .into_iter()
+                .chain(super::default_fence::advice(&cluster))
+                .collect(),
             obstacles,
         })
     }
@@ -220,11 +223,8 @@ fn obstacles(cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
 
 fn changes(cluster: &Cluster) -> Vec<Message> {
     let is_set = !cluster.mode.is_sharded();
-    let mut names = replaced_settings(
-        cluster.engine,
-        cluster.mode,
-        cluster.settings.min_replicas_to_write.is_some(),
-    );
+    let mut names =
+        replaced_settings(cluster.engine, cluster.mode, cluster.wanted_replicas().is_some());
     names.extend((is_set && cluster.engine == EngineKind::Redis).then_some("proc-title-template"));
     let is_barring = cluster.uses_gossip() && cluster.nodes().any(|(_, it)| it.is_barred());
     names.extend(is_barring.then_some("cluster-replica-no-failover"));

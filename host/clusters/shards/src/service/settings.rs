@@ -121,7 +121,9 @@ impl Configurator {
         index: usize,
     ) -> Result<(), ShardsError> {
         let accepted = self.note(namespace, name, |cluster| {
-            if let Some(loss) = &mut cluster.shard_mut(index)?.loss {
+            let shard = cluster.shard_mut(index)?;
+            shard.accept_stray_loss();
+            if let Some(loss) = &mut shard.loss {
                 loss.is_accepted = true;
             }
             Ok(())

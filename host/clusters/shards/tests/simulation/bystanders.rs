@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use portolan_engine::twin::TwinSettings;
 use portolan_engine::{
-    EngineCommands, EngineKind, NodeAccess, NodeAddr, NodeId, Role, SlotSet, Topology, TopologyNode,
+    EngineCommands, EngineKind, NodeAccess, NodeAddr, NodeId, Permit, PushMode, Role, SlotSet,
+    Topology, TopologyNode,
 };
 use portolan_shards::{ClusterSettings, EventKind};
 use rand::rngs::StdRng;
@@ -156,15 +157,31 @@ impl Driver {
             };
             Topology { version, members: vec![me], ..Topology::default() }
         };
-        twin.push(&NodeAccess::new(addr.clone()), &id, &alone(1, SlotSet::all()), false)
-            .await
-            .unwrap();
+        twin.push(
+            &NodeAccess::new(addr.clone()),
+            &id,
+            &alone(1, SlotSet::all()),
+            PushMode {
+                force: false,
+                permit: Some(&Permit::by_consent(&NodeAccess::new(addr.clone()))),
+            },
+        )
+        .await
+        .unwrap();
         for number in 0..self.random.random_range(1..500) {
             twin.write(&addr, &format!("theirs-{number}"), "theirs").unwrap();
         }
-        twin.push(&NodeAccess::new(addr.clone()), &id, &alone(2, SlotSet::default()), false)
-            .await
-            .unwrap();
+        twin.push(
+            &NodeAccess::new(addr.clone()),
+            &id,
+            &alone(2, SlotSet::default()),
+            PushMode {
+                force: false,
+                permit: Some(&Permit::by_consent(&NodeAccess::new(addr.clone()))),
+            },
+        )
+        .await
+        .unwrap();
         if self.random.random_ratio(2, 3) {
             twin.delete_topology(&addr);
         }
@@ -217,7 +234,12 @@ impl Driver {
         for member in &theirs.members {
             stage
                 .twin
-                .push(&NodeAccess::new(member.addr.clone()), &member.id, &theirs, false)
+                .push(
+                    &NodeAccess::new(member.addr.clone()),
+                    &member.id,
+                    &theirs,
+                    PushMode::with(&Permit::by_consent(&NodeAccess::new(member.addr.clone()))),
+                )
                 .await
                 .unwrap();
         }

@@ -126,6 +126,9 @@ async fn end_losses(stage: &Stage) -> Result<(), String> {
                 None => stage.shards.configurator.accept_loss(NAMESPACE, CLUSTER, index).await,
             };
             result = Err(format!("shard {index} has {loss:?}: {answer:?}"));
+        } else if let Some(loss) = shard.stray_loss.as_ref().filter(|it| !it.keepers().is_empty()) {
+            let answer = stage.shards.configurator.accept_loss(NAMESPACE, CLUSTER, index).await;
+            result = Err(format!("shard {index} has {loss:?}: {answer:?}"));
         }
     }
     result

@@ -21,6 +21,7 @@ mod journal;
 mod layout;
 mod ledger;
 mod patience;
+mod permits;
 mod progress;
 mod recovery;
 mod restores;

@@ -46,8 +46,14 @@ impl ConditionSource for Shards {
 fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let ClusterStatus { name, view, jobs, yielded, needs_spread, schedule_stop } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
-        let found =
-            [lost(name, index, shard), unwritable(index, shard), open_slots(cluster, index, shard)];
+        let stray = || {
+            Some((TroubleKind::WritesLost, shard.hidden_keys.clone().or(shard.stray_loss.clone())?))
+        };
+        let found = [
+            lost(name, index, shard).or_else(stray),
+            unwritable(index, shard),
+            open_slots(cluster, index, shard),
+        ];
         let found = found.into_iter().flatten();
         found.map(move |found| (message!("cluster-shard", "shard {index}"), found))
     });
@@ -102,13 +108,28 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
         .chain(certificates)
         .chain(yielded)
         .chain(spread)
-        .chain(stop);
+        .chain(stop)
+        .chain(without_replicas(view).filter(|_| needs_spread.is_none()));
     let troubles = found.map(|(part, (kind, text))| {
         let (subject, text) = (format!("{name} {part}"), Mode::of(view.watched).mark(text));
         let text = message!("status-cluster", "cluster {name}: {text}");
         Trouble::new(kind, subject, text.filled(&[("NS/NAME", name)]))
     });
     troubles.collect()
+}
+
+/// One notice for all shards that serve clients from a single node.
+fn without_replicas(view: &ClusterView) -> Option<(Message, (TroubleKind, Message))> {
+    let is_single =
+        |it: &ShardView| it.nodes.len() == 1 && (!it.slots().is_empty() || !view.mode.is_sharded());
+    let index = view.shards.iter().position(is_single)?;
+    let (count, all) = (view.shards.iter().filter(|it| is_single(it)).count(), view.shards.len());
+    let text = message!(
+        "status-shards-without-replica",
+        "{count} of {all} shards have no replica, and cannot fail over; add one to shard {index} with \
+         `portolan node add NS/NAME {index} HOST:PORT`"
+    );
+    Some((Message::verbatim("(replicas)"), (TroubleKind::NoReplica, text)))
 }
 
 pub(crate) fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
@@ -440,6 +461,8 @@ mod tests {
             id: 1,
             traits: ShardTraits::default(),
             loss: None,
+            stray_loss: None,
+            hidden_keys: None,
             unwritable: None,
             failover_refusal: None,
             open_slots: Default::default(),

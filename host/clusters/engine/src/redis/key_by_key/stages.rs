@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use redis::{Cmd, Value, from_redis_value_ref};
+use redis::{Value, from_redis_value_ref};
 use tokio::time::Instant;
 
-use super::count_keys;
 use super::group::{Batch, KEYS_AT_ONCE, Slot};
+use super::{count_keys, migrate_to};
 use crate::info::databases;
 use crate::link::command;
 use crate::migration::Transfer;
@@ -193,23 +193,7 @@ impl Stages<'_> {
         let patience_ms = SILENCE_MS.0.saturating_add(batch.bytes / BYTES_PER_MS).min(SILENCE_MS.1);
         let ends = [source.addr.clone(), target.addr.clone()];
         let _batch = self.redis.batches.begin(ends, Duration::from_millis(patience_ms));
-        let mut migrate = Cmd::new();
-        migrate
-            .arg("MIGRATE")
-            .arg(&self.host)
-            .arg(target.addr.port())
-            .arg("")
-            .arg(batch.database)
-            .arg(patience_ms);
-        match (&target.username, &target.password) {
-            (Some(username), Some(password)) => {
-                migrate.arg("AUTH2").arg(username).arg(password.as_str());
-            }
-            (None, Some(password)) => {
-                migrate.arg("AUTH").arg(password.as_str());
-            }
-            (_, None) => {}
-        }
+        let migrate = migrate_to(&self.host, target, batch.database, patience_ms);
         let send = async |options: &[&str]| {
             let mut commands = vec![migrate.clone()];
             commands[0].arg(options).arg("KEYS").arg(&batch.keys);

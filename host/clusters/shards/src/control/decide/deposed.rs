@@ -60,7 +60,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 "{addr} went on as a master after it was replaced",
                 addr = node.addr
             );
-            plan.events.push(writes_lost(shard.index, &amount, &cause));
+            let lost = writes_lost(shard.index, &amount, &cause);
+            if !inputs.evidence(shard).keeps_nothing {
+                plan.cluster.shards[shard.index].note_stray_loss(&lost);
+            }
+            plan.events.push(lost);
         }
     }
 }

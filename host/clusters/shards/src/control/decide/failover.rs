@@ -182,10 +182,8 @@ fn replace_absent(
     let overdue =
         health.due(&replica.id, &master.id).map_or(0, |it| it.saturating_sub(sequence)).min(lag);
     let may_bring_them = most.is_some() && !evidence.keeps_nothing && !is_stranger;
-    if may_bring_them
-        && overdue >= shortest_write(cluster.engine)
-        && health.silence(&master.id) < AWAIT_MASTER
-    {
+    let has_more_in_files = may_bring_them && overdue >= shortest_write(cluster.engine);
+    if has_more_in_files && health.silence(&master.id) < AWAIT_MASTER {
         return Err(message!(
             "cluster-master-is-awaited",
             "{addr} lacks {lag} {unit} that are in the master's files, so the master has {seconds} s to return: {accept}",
@@ -194,6 +192,7 @@ fn replace_absent(
         ));
     }
     let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
+    let kept = lost.clone().filter(|_| has_more_in_files);
     let may_get_more = probe.is_linked && probe.lineage.is_some();
     let shortfall = lost.take_if(|_| may_get_more).and(had);
     if shortfall.is_some() {
@@ -217,6 +216,14 @@ fn replace_absent(
     );
     plan.promote(index, replica, sequence, text);
     plan.events.extend(lost);
+    if let Some(event) = kept {
+        let after = &mut plan.cluster.shards[index];
+        after.note_stray_loss(&event);
+        // A master that learns of its successor by gossip copies it without asking.
+        if let Some(loss) = after.stray_loss.as_mut().filter(|_| !cluster.uses_gossip()) {
+            loss.kept_by.push(master.id.clone());
+        }
+    }
     // A master that is loading its data has restarted.
     if !matches!(shard.master(), Some((_, Err(NodeError::Loading)))) {
         deposed::expect(inputs, shard, sequence, plan);

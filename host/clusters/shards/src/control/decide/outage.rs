@@ -28,7 +28,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         && probe.cluster_state == ClusterState::At(plan.cluster.version)
     {
         let cluster = &mut plan.cluster;
-        match (cluster.settings.min_replicas_to_write, cluster.min_replicas) {
+        match (cluster.wanted_replicas(), cluster.min_replicas) {
             (None, Some(0)) => cluster.min_replicas = None,
             _ => cluster.fit_min_replicas(shard.index),
         }

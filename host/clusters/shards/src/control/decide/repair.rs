@@ -7,7 +7,7 @@ use portolan_engine::{ClusterState, Doubt, NodeId, Probe, Role};
 use portolan_types::{Joined as _, Message, message};
 
 use super::data::was_replaced;
-use super::state::{MasterData, NodeState};
+use super::state::{NodeState, master_data};
 use super::treatment::{self, Care, Restraint};
 use super::{RoundInputs, RoundPlan};
 use crate::events::EventKind;
@@ -68,12 +68,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     // If another writer changed the stored cluster while the nodes were probed, the probes may show an outdated
     // topology.
     let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
-    let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
+    let (mut repairs, mut notices, mut masters) = (vec![], vec![], vec![]);
     for shard in cluster.probed(&observation.seen) {
-        let master = MasterData::of(inputs, shard, plan);
-        if master == MasterData::InDoubt {
-            suspects.extend(shard.master().map(|(master, _)| master.id.clone()));
-        }
+        let master = master_data(inputs, shard, plan);
+        masters.extend(shard.master().map(|(node, _)| (node.id.clone(), master)));
         for (node, seen) in shard.nodes() {
             let state = NodeState::of(shard, (node, seen), master, rival, plan);
             let (restraints, care) = treatment::of(cluster.engine, cluster.mode, state);
@@ -88,7 +86,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             }
         }
     }
-    (plan.repairs, plan.suspects) = (repairs, suspects);
+    (plan.repairs, plan.masters) = (repairs, masters);
     plan.notices.extend(notices);
 }
 

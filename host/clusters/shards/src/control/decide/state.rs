@@ -1,7 +1,7 @@
 //! Derives each node's `NodeState` from the stored cluster, the latest probes, and what the leader has already decided
 //! from them.
 
-use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role};
+use portolan_engine::{ClusterState, EngineKind, MasterData, NodeError, Probe, Role};
 
 use super::{RoundInputs, RoundPlan};
 use crate::model::{Node, Rival};
@@ -46,40 +46,31 @@ pub(super) enum NodeState {
     NeedsCopy,
 }
 
-/// Whether a master is known to still have its shard's data, which decides whether replicas may copy from it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MasterData {
-    /// The master has the shard's data.
-    Sound,
-    /// The master may have less data than its replicas, either now or when it is back up.
-    InDoubt,
-    /// The master is presumed to be alive with its data intact. The leader cannot reach it, but no majority of voters
-    /// finds it down, and nothing suggests a restart.
-    Elsewhere,
-    Unknown,
-}
-
-impl MasterData {
-    pub(super) fn of(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &RoundPlan) -> Self {
-        let evidence = inputs.evidence(shard);
-        let Some((master, seen)) = shard.master().filter(|_| !evidence.is_outdated) else {
-            return Self::Unknown;
-        };
-        let is_trusted = |probe: &Probe| {
-            let mut trusted = plan.trusted.iter();
-            inputs.health.is_trusted(&master.id, probe) || trusted.any(|(id, _)| *id == master.id)
-        };
-        match (seen, evidence.votes) {
-            (Ok(probe), _) if !is_trusted(probe) => Self::InDoubt,
-            (Ok(probe), _) if probe.role == Role::Master => Self::Sound,
-            (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Self::InDoubt,
-            (Err(_), Some(votes)) if votes.is_majority() => Self::InDoubt,
-            (Err(_), _) if evidence.has_ended => Self::InDoubt,
-            // Other voters may reach a master that the leader cannot. Do not trust its data if it may have restarted.
-            // The voters may have reached a new process, whose data nobody has checked.
-            (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Self::Elsewhere,
-            _ => Self::Unknown,
-        }
+/// What a round shows about the data of a shard's master.
+pub(super) fn master_data(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    plan: &RoundPlan,
+) -> MasterData {
+    use MasterData::{Elsewhere, InDoubt, Sound, Unknown};
+    let evidence = inputs.evidence(shard);
+    let Some((master, seen)) = shard.master().filter(|_| !evidence.is_outdated) else {
+        return Unknown;
+    };
+    let is_trusted = |probe: &Probe| {
+        let mut trusted = plan.trusted.iter();
+        inputs.health.is_trusted(&master.id, probe) || trusted.any(|(id, _)| *id == master.id)
+    };
+    match (seen, evidence.votes) {
+        (Ok(probe), _) if !is_trusted(probe) => InDoubt,
+        (Ok(probe), _) if probe.role == Role::Master => Sound,
+        (Err(NodeError::Loading | NodeError::Stranger(_)), _) => InDoubt,
+        (Err(_), Some(votes)) if votes.is_majority() => InDoubt,
+        (Err(_), _) if evidence.has_ended => InDoubt,
+        // Other voters may reach a master that the leader cannot. Do not trust its data if it may have restarted.
+        // The voters may have reached a new process, whose data nobody has checked.
+        (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Elsewhere,
+        _ => Unknown,
     }
 }
 
@@ -123,6 +114,7 @@ impl NodeState {
             {
                 Self::Keeper
             }
+            (Ok(probe), None) if shard.shard.keeps_strays(node) && !probe.is_linked => Self::Keeper,
             (Ok(probe), None) => Self::of_replica(node, probe, master),
         }
     }

@@ -70,6 +70,10 @@ pub(super) async fn adopt_nodes(stage: &RedisStage) {
 async fn end_losses(stage: &RedisStage) {
     for (index, shard) in stage.journal.cluster().shards.iter().enumerate() {
         let Some(loss) = &shard.loss else {
+            if let Some(loss) = shard.stray_loss.as_ref().filter(|it| !it.keepers().is_empty()) {
+                stage.trace.note(format!("the operator accepts {loss:?}"));
+                let _ = stage.shards().configurator.accept_loss(NAMESPACE, CLUSTER, index).await;
+            }
             continue;
         };
         if loss.kept_by.is_none() || stage.fail_over(index).await.is_err() {
