@@ -266,7 +266,7 @@ impl Sites {
             status.down_resources.extend(outage.map(|it| (name.clone(), it)));
             status.degraded_resources.extend(
                 defect
-                    .filter(|_| state.error.is_some() || !state.is_moving(now_ms()))
+                    .filter(|_| state.error.is_some() || !state.is_settling(now_ms()))
                     .map(|it| (name, it)),
             );
         }

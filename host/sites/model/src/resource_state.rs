@@ -250,6 +250,13 @@ impl ResourceState {
             .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
     }
 
+    /// Whether a move explains an unhealthy instance. The former active one restarts as a standby, and is often ready only after
+    /// its successor serves.
+    pub fn is_settling(&self, now_ms: u64) -> bool {
+        let has_just_moved = self.moved_ms.is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS);
+        self.is_moving(now_ms) || has_just_moved && self.claimants().count() == 1
+    }
+
     /// This state of a site resource, updated with what its plugin has just reported.
     #[must_use]
     pub fn observed(&self, observation: Result<Vec<Instance>, Message>, now_ms: u64) -> Self {
