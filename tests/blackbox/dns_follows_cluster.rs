@@ -195,6 +195,11 @@ async fn dns_follows_the_master_and_the_fit_replicas_of_a_replica_set() {
     answers(server, "masters", &hosts[..1]).await;
     answers(server, "replicas", &hosts[1..]).await;
 
+    // The default fence changes with the replicas, and each new topology would end the pause below.
+    stage.set(json!({"min_replicas_to_write": 0})).await;
+    stage.probed().await;
+    stage.all_up().await;
+
     // A paused replica stays linked, and applies no writes.
     let pause = ["CLIENT", "PAUSE", "600000", "WRITE"];
     assert_eq!(stage.nodes[1].call(&pause).await, Resp::ok());

@@ -17,7 +17,11 @@ use portolan_tests::PATIENCE;
 use self::machine::{FAILED, Machine, ROOT};
 
 /// Commands that no tour runs, and why.
-const NOT_RUN: [(&str, &str); 3] = [
+const NOT_RUN: [(&str, &str); 4] = [
+    (
+        "portolan shard set shop/cart 1 --nodes",
+        "it needs a lost shard, and `incidents::lost_servers` runs it",
+    ),
     ("make run", "the tours begin with it"),
     ("make targets", "they are installed already"),
     ("make test", "it runs the tours"),
