@@ -10,8 +10,8 @@ from scene import Scene
 from shipped import DASHBOARDS, RULES
 
 # The leader has its own build of a plugin, and the disk of a busy machine may really be slow. The only voter is
-# at a site.
-EXPECTED_AT_REST = {"PortolanPluginsDiffer", "PortolanDiskSlow", "PortolanSiteAtRisk"}
+# at a site, and the second shard has no replica.
+EXPECTED_AT_REST = {"PortolanPluginsDiffer", "PortolanDiskSlow", "PortolanSiteAtRisk", "PortolanClusterUneven"}
 CAUSED = ["MemberDown", "MemberUnavailable", "SiteDown", "ZoneFailing", "NodeDown", "Failover", "PluginFailed"]
 
 
