@@ -38,6 +38,13 @@ fn whatever_disturbs_them_clients_are_no_worse_off_than_without_portolan() {
     play_seeds(SYSTEMS.len() as u64, play);
 }
 
+/// The emptied pod keeps a configuration file with Portolan's settings, and must get its own back.
+#[test]
+fn a_seed_that_has_failed_passes() {
+    ahead_of_other_tests();
+    play(27);
+}
+
 #[test]
 fn in_containers_no_data_is_erased_and_no_second_master_takes_writes() {
     play_seeds(AT_ONCE as u64, containers::play);

@@ -127,6 +127,21 @@ impl Nodes {
         sealed.collect()
     }
 
+    /// The original settings of a lost node, for the server `heir` at its address. That server may have kept a configuration file
+    /// with Portolan's values.
+    pub(crate) fn inherited_originals(
+        &self,
+        lost: &Node,
+        heir: &NodeId,
+    ) -> Result<Originals, ShardsError> {
+        let values = self.originals(lost, &[]).map_err(ShardsError::node(&lost.addr))?;
+        let sealed = values.into_iter().map(|(name, value)| {
+            let sealed = self.secrets.seal_in(&original_context(heir, &name), &value)?;
+            Ok((name, Some(sealed)))
+        });
+        sealed.collect()
+    }
+
     /// Restores the original settings that the cluster no longer needs to override on a node, and removes them from the
     /// store.
     pub(super) async fn restore_unneeded(
