@@ -145,7 +145,7 @@ async fn a_handshake_without_an_answer_is_called_off() {
                 &node,
                 &topology.members[0].id,
                 &topology,
-                PushMode { force: false, permit: Some(&Permit::by_consent(&node)) },
+                PushMode::with(&Permit::by_consent(&node)),
             )
             .await
             .unwrap();

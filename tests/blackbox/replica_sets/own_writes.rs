@@ -33,12 +33,7 @@ async fn counted(late: u64) -> u64 {
     };
     let push = async |to: usize, topology: &Topology| {
         engine
-            .push(
-                &nodes[to],
-                &ids[to],
-                topology,
-                PushMode { force: false, permit: Some(&Permit::by_consent(&nodes[to])) },
-            )
+            .push(&nodes[to], &ids[to], topology, PushMode::with(&Permit::by_consent(&nodes[to])))
             .await
             .unwrap()
     };

@@ -69,12 +69,7 @@ impl Pair {
     async fn push(&self, position: usize, version: u64) -> Result<Pushed, NodeError> {
         let (node, id) = (&self.nodes[position], &self.ids[position]);
         self.twin
-            .push(
-                node,
-                id,
-                &self.topology(version),
-                PushMode { force: false, permit: Some(&Permit::by_consent(node)) },
-            )
+            .push(node, id, &self.topology(version), PushMode::with(&Permit::by_consent(node)))
             .await
     }
 

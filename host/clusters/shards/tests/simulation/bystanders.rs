@@ -157,31 +157,11 @@ impl Driver {
             };
             Topology { version, members: vec![me], ..Topology::default() }
         };
-        twin.push(
-            &NodeAccess::new(addr.clone()),
-            &id,
-            &alone(1, SlotSet::all()),
-            PushMode {
-                force: false,
-                permit: Some(&Permit::by_consent(&NodeAccess::new(addr.clone()))),
-            },
-        )
-        .await
-        .unwrap();
+        push_by_hand(&*twin, &addr, &id, &alone(1, SlotSet::all())).await;
         for number in 0..self.random.random_range(1..500) {
             twin.write(&addr, &format!("theirs-{number}"), "theirs").unwrap();
         }
-        twin.push(
-            &NodeAccess::new(addr.clone()),
-            &id,
-            &alone(2, SlotSet::default()),
-            PushMode {
-                force: false,
-                permit: Some(&Permit::by_consent(&NodeAccess::new(addr.clone()))),
-            },
-        )
-        .await
-        .unwrap();
+        push_by_hand(&*twin, &addr, &id, &alone(2, SlotSet::default())).await;
         if self.random.random_ratio(2, 3) {
             twin.delete_topology(&addr);
         }
@@ -232,16 +212,7 @@ impl Driver {
         theirs.version += LEAD;
         stage.trace.note(format!("a rival pushes version {}", theirs.version));
         for member in &theirs.members {
-            stage
-                .twin
-                .push(
-                    &NodeAccess::new(member.addr.clone()),
-                    &member.id,
-                    &theirs,
-                    PushMode::with(&Permit::by_consent(&NodeAccess::new(member.addr.clone()))),
-                )
-                .await
-                .unwrap();
+            push_by_hand(&*stage.twin, &member.addr, &member.id, &theirs).await;
         }
         sleep(self.up_to_ms(3_000)).await;
         if self.random.random() {
@@ -287,4 +258,15 @@ impl Driver {
             .then_some(())
             .ok_or(format!("a short fault of {node} has caused a failover or a loss"))
     }
+}
+
+/// Gives a server a topology, as somebody other than Portolan does.
+async fn push_by_hand(
+    engine: &dyn EngineCommands,
+    addr: &NodeAddr,
+    id: &NodeId,
+    topology: &Topology,
+) {
+    let server = NodeAccess::new(addr.clone());
+    engine.push(&server, id, topology, PushMode::with(&Permit::by_consent(&server))).await.unwrap();
 }
