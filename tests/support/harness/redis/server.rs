@@ -268,9 +268,13 @@ impl RedisServer {
         reply.map_err(|error| format!("{}: {error}", self.addr()))
     }
 
-    /// The reply to a command on a connection of its own.
+    /// The reply to a command on a connection of its own. A server drops its clients when its role changes, so the command
+    /// is sent once more if the connection ends.
     pub async fn call(&self, command: &[&str]) -> Resp {
-        self.client().await.call(command).await
+        match self.try_call(command).await {
+            Ok(reply) => reply,
+            Err(_) => self.client().await.call(command).await,
+        }
     }
 
     /// The node's id in its cluster.
