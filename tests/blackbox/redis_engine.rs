@@ -214,7 +214,7 @@ async fn redis_engine_a_handover_does_not_replace_a_master_that_it_has_not_pause
     // The nodes elect another replica after the handover was decided.
     shard.fail_over_by_hand(2).await;
     let [old, chosen] = [0, 1].map(|it| access(&shard.servers[it]));
-    let error = shard.engine.switch_roles(&chosen, &old).await.error;
+    let error = shard.engine.switch_roles(&Permit::by_consent(&chosen), &old).await.error;
     let error = error.expect("it has taken over").to_string();
     assert!(error.contains(&shard.servers[2].addr()), "{error}");
     shard.master_is(2).await.unwrap();

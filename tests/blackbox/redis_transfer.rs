@@ -2,7 +2,7 @@
 //! unfinished.
 
 use portolan_engine::{
-    Engine as _, EngineCommands as _, Method, NodeAccess, NodeError, NodeId, Redis, Sent,
+    Engine as _, EngineCommands as _, Method, NodeAccess, NodeError, NodeId, Permit, Redis, Sent,
     StepTerms, Transfer,
 };
 use portolan_tests::{
@@ -37,7 +37,7 @@ impl Pair {
 
     async fn carried(&self, method: Method, transfer: &Transfer) {
         let mover = self.engine.mover(method).unwrap();
-        let sent = mover.send(transfer).await.unwrap();
+        let sent = mover.send(&Permit::by_consent(transfer)).await.unwrap();
         assert!(
             matches!(
                 (method, sent),
@@ -98,7 +98,8 @@ async fn redis_engine_keys_that_have_no_place_at_the_target_stay() {
     let pair = Pair::new(Flavour::Valkey9, [databases(16), databases(2)]).await;
     pair.set(0, "3", "{b}key").await;
     for method in [Method::Atomic, Method::KeyByKey] {
-        match pair.engine.mover(method).unwrap().send(&pair.transfer("{b}").await).await {
+        let permit = Permit::by_consent(&pair.transfer("{b}").await);
+        match pair.engine.mover(method).unwrap().send(&permit).await {
             Err(NodeError::Refused(why)) => assert!(why.contains("cluster-databases 4"), "{why}"),
             answer => panic!("{answer:?}"),
         }
@@ -153,7 +154,7 @@ async fn redis_engine_an_undo_takes_no_slot_from_another_owner() {
     for (source, reason) in [(3, "is not a master yet"), (2, "belongs to")] {
         let (source_id, source) = end(&pair.servers[source]).await;
         let transfer = Transfer { source, source_id, ..transfer.clone() };
-        match pair.engine.take_back(&transfer, &transfer.slots.into()).await {
+        match pair.engine.take_back(&Permit::by_consent(&transfer), &transfer.slots.into()).await {
             Err(NodeError::Refused(why)) => assert!(why.contains(reason), "{why}"),
             answer => panic!("{answer:?}"),
         }

@@ -503,6 +503,7 @@ node-databases-cannot-return = 使用了多个数据库时无法收回槽位
 node-denies-commands-failover-needs = 拒绝了主从切换所需的命令：请用 `ACL SETUSER { $username } { $denied }` 授权
 node-denies-replication-user = 不允许该用户复制数据：请用 `ACL SETUSER { $user } +psync +replconf +ping` 授权
 node-empty-server-answers = 在其地址上应答的是一台带有新 ID 的空服务器
+node-end-is-no-master = 迁移的一端目前不是主节点
 node-failover-progress = 正在进行主从切换；请在结束后重试
 node-fails-at-tls = 无法建立 TLS 连接：{ $reason }
 node-follows-nobody-added-here = 它跟随着未在此登记的节点 { $stranger }：请采用节点的拓扑，或将其覆盖

@@ -29,27 +29,27 @@ pub async fn release_abandoned(
     node: &NodeAccess,
     master: Option<&NodeAddr>,
 ) -> Result<(), NodeError> {
-    let redis = Redis::new(CLIENT_NAME);
+    let (redis, permit) = (Redis::new(CLIENT_NAME), &Permit::by_consent(node));
     let info: String = redis.links.ask(node, &command(&["INFO"])).await?;
     let is_sharded = field(&info, "cluster_enabled") == Some("1");
     if field(&info, "kvrocks_version").is_some() {
-        return release_kvrocks(node, master, is_sharded).await;
+        return release_kvrocks(permit, master, is_sharded).await;
     }
     let (is_held, is_withholding) = redis.dormant_restraints(node).await?;
-    redis.send_copies(&Permit::by_consent(node)).await?;
+    redis.send_copies(permit).await?;
     redis.restore_password(node).await?;
     match is_sharded {
         true => redis.lift_fence(node).await,
-        false => remove_mark(&Standalone::Redis(redis), node, is_held || is_withholding).await,
+        false => remove_mark(&Standalone::Redis(redis), permit, is_held || is_withholding).await,
     }
 }
 
 async fn release_kvrocks(
-    node: &NodeAccess,
+    permit: &Permit,
     master: Option<&NodeAddr>,
     is_sharded: bool,
 ) -> Result<(), NodeError> {
-    let kvrocks = Kvrocks::new(CLIENT_NAME);
+    let (kvrocks, node) = (Kvrocks::new(CLIENT_NAME), permit.server());
     let needs_master = || {
         NodeError::Unsupported(message!(
             "node-held-needs-master",
@@ -62,9 +62,7 @@ async fn release_kvrocks(
             return Ok(());
         }
         let topology = kvrocks.topology(&node.to(master.ok_or_else(needs_master)?)).await?;
-        return kvrocks
-            .release(&Permit::by_consent(node), &topology.ok_or_else(needs_master)?)
-            .await;
+        return kvrocks.release(permit, &topology.ok_or_else(needs_master)?).await;
     }
     let engine = Standalone::Kvrocks(kvrocks.clone());
     let is_held = engine.probe(node).await?.is_held;
@@ -73,7 +71,7 @@ async fn release_kvrocks(
         let follow = command(&["SLAVEOF", master.host(), &master.port().to_string()]);
         kvrocks.links.run(node, [follow]).await?;
     }
-    remove_mark(&engine, node, is_held).await
+    remove_mark(&engine, permit, is_held).await
 }
 
 /// Resets a node that is not in cluster mode, if Portolan has tagged or restricted it. The reset removes the tag that
@@ -81,16 +79,17 @@ async fn release_kvrocks(
 /// because a Sentinel may have saved one of Portolan's restrictions there. A master also loses the mark in its data.
 async fn remove_mark(
     engine: &Standalone,
-    node: &NodeAccess,
+    permit: &Permit,
     was_restrained: bool,
 ) -> Result<(), NodeError> {
+    let node = permit.server();
     let probe = engine.probe(node).await?;
     if probe.is_quarantined {
         engine.lift_quarantine(node).await?;
     }
     let is_fenced = probe.is_fenced && !probe.is_quarantined;
     if was_restrained || is_fenced || probe.cluster_state != ClusterState::Outside {
-        engine.reset(&Permit::by_consent(node)).await?;
+        engine.reset(permit).await?;
     }
     match probe.role {
         Role::Master => engine.mark_data(node, None).await,

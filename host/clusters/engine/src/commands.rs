@@ -25,8 +25,8 @@ pub trait EngineCommands: Engine {
     async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError>;
 
     /// Tells a Sentinel to begin a failover of the master that it knows as `name`. The Sentinel chooses the replica.
-    async fn fail_over_by(&self, sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
-        crate::sentinel::fail_over(sentinel, name).await
+    async fn fail_over_by(&self, sentinel: &Permit, name: &str) -> Result<(), NodeError> {
+        crate::sentinel::fail_over(sentinel.server(), name).await
     }
 
     /// Keeps a replica from connecting to its master, because that master may restart with less data than the replica
@@ -106,14 +106,14 @@ pub trait EngineCommands: Engine {
     }
 
     /// Promotes a replica without its master's consent, on kinds of server that would otherwise ask for that consent.
-    async fn take_over(&self, _: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
+    async fn take_over(&self, _replica: &Permit, _: &Topology) -> Result<(), NodeError> {
         Ok(())
     }
 
     /// Promotes a replica in place of its master without losing a write, on kinds of server that need no topology push
     /// for that. May be called for many shards of a cluster at once, but not for a shard that takes part in a
     /// migration.
-    async fn switch_roles(&self, _replica: &NodeAccess, _master: &NodeAccess) -> RoleSwitch {
+    async fn switch_roles(&self, _replica: &Permit, _master: &NodeAccess) -> RoleSwitch {
         RoleSwitch::default()
     }
 
@@ -141,16 +141,19 @@ pub trait EngineCommands: Engine {
 
     /// Brings the keys of slots that were half moved key by key back to their source, for a short time. Meanwhile the
     /// target owns such a slot. Only conflicts are counted. Fails with [`NodeError::Unsupported`] where that is not safe.
-    async fn take_back(&self, _: &Transfer, _slots: &SlotSet) -> Result<Carried, NodeError> {
+    async fn take_back(
+        &self,
+        _: &Permit<Transfer>,
+        _slots: &SlotSet,
+    ) -> Result<Carried, NodeError> {
         Err(NodeError::no_migrations())
     }
 
-    /// Takes the keys of a transfer's slots from a master that does not own them. The transfer's target does, and keeps its
+    /// Takes the keys of a transfer's slots from its source, which does not own them. Its target does, and keeps its
     /// own values. Returns how many keys it has got.
     async fn settle_hidden_keys(
         &self,
-        _holder: &Permit,
-        _: &Transfer,
+        _: &Permit<Transfer>,
         _: HiddenKeys,
     ) -> Result<u64, NodeError> {
         Err(NodeError::no_migrations())

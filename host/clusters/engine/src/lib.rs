@@ -102,7 +102,7 @@ pub use self::node::{
     ClusterState, Inspection, Lineage, NoAnswer, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
-pub use self::permit::{Case, Erasure, Ground, MasterData, Permit};
+pub use self::permit::{Case, Erasure, Ground, MasterData, Motion, Permit};
 pub use self::profile::{Difference, Profile, Severity};
 pub use self::pruning::prune_if_full;
 pub use self::redis::Redis;

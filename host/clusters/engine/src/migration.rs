@@ -14,6 +14,7 @@ pub use self::choice::{Choice, StepTerms};
 use crate::contents::SlotContents;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
 
 /// The prefix with which the second copy of a key is renamed when the key existed at both ends of a migration.
@@ -32,18 +33,18 @@ pub enum Method {
     Kvrocks,
 }
 
-/// Moves slots by one [`Method`]. Each call may be repeated, and none decides whether it is safe to make.
+/// Moves slots by one [`Method`]. Each call may be repeated, and none decides whether it is safe to make: its [`Permit`] does.
 #[async_trait]
 pub trait Mover: Send + Sync {
     /// What both ends say about a transfer. It changes nothing.
     async fn report(&self, transfer: &Transfer) -> Report;
 
     /// Asks the servers to move the slots. Key by key, it moves keys for a short time.
-    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError>;
+    async fn send(&self, permit: &Permit<Transfer>) -> Result<Sent, NodeError>;
 
     /// Works towards a state in which nothing is in transit. Slots may still arrive, so only a later report shows how the
     /// transfer has ended.
-    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError>;
+    async fn call_off(&self, permit: &Permit<Transfer>) -> Result<Carried, NodeError>;
 }
 
 /// The slots to move, and the masters between which they move.

@@ -1,20 +1,22 @@
 //! Decides whether a server's data may be overwritten.
 //!
-//! Each command that makes a server copy another, or drop what it has, takes a [`Permit`], and only this module can make
-//! one. A permit names the process that was judged, so it is void after a restart. A topology that comes without a permit
-//! still makes a master a replica, but that replica is held, and keeps its data.
+//! Each command that makes a server copy another, take another's place, or drop what it has takes a [`Permit`], and only
+//! this module can make one. A permit names the processes that were judged, so it is void after a restart. A topology that
+//! comes without a permit still makes a master a replica, but that replica is held, and keeps its data.
 //!
-//! The keys of slots that move are not judged here. A step of a migration deletes them only where the servers do.
+//! A permit is necessary, and not sufficient: the controller and the engines may hold a replica for reasons of their own.
 
 use portolan_types::{Message, message};
 
+use crate::migration::{Method, Transfer};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError, Probe};
+use crate::topology::Role;
 
-/// The right to overwrite the data of one server.
+/// The right to overwrite the data of one server, or to delete keys at the two ends of a [`Transfer`].
 #[derive(Clone)]
-pub struct Permit {
-    server: NodeAccess,
+pub struct Permit<Subject = NodeAccess> {
+    subject: Subject,
     ground: Ground,
 }
 
@@ -25,14 +27,21 @@ pub enum Ground {
     Consent,
     /// The server has no keys.
     Empty,
-    /// The command makes the server copy nobody, and nobody copy it. A master may drop a copy of another shard.
+    /// The command makes the server copy nobody, and nobody copy it. A Kvrocks master drops the keys that it has sent
+    /// away, because a topology names their new owner only after the mover has seen them there and at its replicas.
     NoCopy,
+    /// The store has made this replica the master, and has recorded what it lacks. It may drop a copy of another shard.
+    Appointed,
     /// The server is receiving this master's writes, and so has none of its own.
     Linked(NodeAddr),
     /// This master has the shard's data. Writes that only the server has are reported before it follows.
     Survives(NodeAddr, MasterData),
     /// This master has the shard's data, and the server's own writes have been reported as lost.
     GivenUp(NodeAddr, MasterData),
+    /// Both ends of a transfer are masters, and each deletes a key only when the other has it.
+    BothAreMasters,
+    /// The target drops an unfinished copy of slots that the source has never given up.
+    Unfinished,
 }
 
 /// Whether a master is known to still have its shard's data, which decides whether replicas may copy from it.
@@ -52,7 +61,7 @@ pub enum MasterData {
 /// The ways in which a server comes to be overwritten by a copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Erasure {
-    /// The server is told which master to follow.
+    /// The server is told which master to follow, or that it is the master.
     Follow,
     /// A held replica may connect to its master again.
     Release,
@@ -60,6 +69,17 @@ pub enum Erasure {
     Resync,
     /// A master sends the full copies that it has withheld.
     SendCopies,
+}
+
+/// The ways in which a migration comes to delete keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Motion {
+    /// Slots go to the target.
+    Send,
+    /// A step is ended early. Key by key, that finishes the slots which are half moved.
+    CallOff(Method),
+    /// Half-moved slots go back to the source.
+    TakeBack,
 }
 
 /// What is known about a server and its shard.
@@ -79,30 +99,58 @@ pub struct Case<'a> {
     pub is_given_up: bool,
 }
 
-impl Permit {
-    /// Judges a case. Fails with [`NodeError::Unsupported`] if the last copy of a write could be overwritten.
-    pub fn ask(erasure: Erasure, case: Case<'_>) -> Result<Self, NodeError> {
-        let ground = judge(erasure, case).map_err(NodeError::Unsupported)?;
-        Ok(Self { server: case.server.clone(), ground })
-    }
-
-    /// The permit for what an operator has ordered for this server.
-    pub fn by_consent(server: &NodeAccess) -> Self {
-        Self { server: server.clone(), ground: Ground::Consent }
+impl<Subject: Clone> Permit<Subject> {
+    /// The permit for what an operator has ordered.
+    pub fn by_consent(subject: &Subject) -> Self {
+        Self { subject: subject.clone(), ground: Ground::Consent }
     }
 
     pub fn ground(&self) -> &Ground {
         &self.ground
     }
+}
 
-    /// The server that may be overwritten.
+impl Permit {
+    /// Judges a case. Fails with [`NodeError::Unsupported`] if the last copy of a write could be overwritten.
+    pub fn ask(erasure: Erasure, case: Case<'_>) -> Result<Self, NodeError> {
+        let ground = judge(erasure, case).map_err(NodeError::Unsupported)?;
+        Ok(Self { subject: case.server.clone(), ground })
+    }
+
+    /// The server that gets the command.
     pub(crate) fn server(&self) -> &NodeAccess {
-        &self.server
+        &self.subject
     }
 
     /// Whether the permit was made for this process.
     pub(crate) fn covers(&self, server: &NodeAccess) -> bool {
-        (&self.server.addr, &self.server.process) == (&server.addr, &server.process)
+        (&self.subject.addr, &self.subject.process) == (&server.addr, &server.process)
+    }
+}
+
+impl Permit<Transfer> {
+    /// Judges a transfer by the roles that its source and its target have just reported. An end that is still a replica
+    /// answers as if it lacked the keys, and the other end would act on that.
+    pub fn ask_to_move(
+        motion: Motion,
+        transfer: Transfer,
+        roles: [Option<Role>; 2],
+    ) -> Result<Self, NodeError> {
+        let ground = match (motion, roles) {
+            (Motion::CallOff(Method::Atomic | Method::Kvrocks), _) => Ground::Unfinished,
+            (_, [Some(Role::Master), Some(Role::Master)]) => Ground::BothAreMasters,
+            _ => {
+                return Err(NodeError::Refused(message!(
+                    "node-end-is-no-master",
+                    "an end of the migration is not a master at the moment"
+                )));
+            }
+        };
+        Ok(Self { subject: transfer, ground })
+    }
+
+    pub(crate) fn transfer(&self) -> &Transfer {
+        &self.subject
     }
 }
 
@@ -110,6 +158,9 @@ fn judge(erasure: Erasure, case: Case<'_>) -> Result<Ground, Message> {
     use Erasure::{Follow, Release, Resync, SendCopies};
     use MasterData::{Elsewhere, Sound, Unknown};
     let (master, probe) = (case.master.clone(), case.probe);
+    if case.server.addr == master && erasure == Follow && probe.role == Role::Slave {
+        return Ok(Ground::Appointed);
+    }
     // Only masters send copies, and only replicas take them.
     if (case.server.addr == master) != (erasure == SendCopies) {
         return Ok(Ground::NoCopy);
@@ -147,8 +198,9 @@ mod tests {
     use super::Erasure::{Follow, Release, Resync, SendCopies};
     use super::MasterData::{Elsewhere, InDoubt, Sound, Unknown};
     use super::*;
+    use crate::names::NodeId;
     use crate::node::ClusterState;
-    use crate::topology::Role;
+    use crate::slots::SlotRange;
 
     fn access(port: u16) -> NodeAccess {
         NodeAccess::new(format!("10.0.0.1:{port}").parse().unwrap())
@@ -187,6 +239,21 @@ mod tests {
         }
         // Kvrocks keeps its own writes while it is linked.
         assert_eq!(allowed(Resync, 2, &linked, true), [false; 4]);
+    }
+
+    #[test]
+    fn keys_move_only_between_masters() {
+        let [source, target] = [1, 2].map(|port| (NodeId::random(), access(port)));
+        let transfer = Transfer::new(SlotRange::single(0).unwrap(), source, target);
+        let (master, replica) = (Some(Role::Master), Some(Role::Slave));
+        let allowed = |motion| {
+            [[master, master], [replica, master], [master, replica], [master, None]]
+                .map(|roles| Permit::ask_to_move(motion, transfer.clone(), roles).is_ok())
+        };
+        for motion in [Motion::Send, Motion::TakeBack, Motion::CallOff(Method::KeyByKey)] {
+            assert_eq!(allowed(motion), [true, false, false, false], "{motion:?}");
+        }
+        assert_eq!(allowed(Motion::CallOff(Method::Atomic)), [true; 4]);
     }
 
     #[test]

@@ -39,7 +39,7 @@ use self::batches::Batches;
 pub(crate) use self::fence::ReplicaQuorum;
 use self::flushes::FlushCounts;
 pub(crate) use self::hold::own_password;
-use self::key_by_key::KeyByKey;
+use self::key_by_key::{KeyByKey, count_by_slot};
 use self::turns::Turns;
 use self::view::GossipView;
 use self::writes::LastWrites;
@@ -257,7 +257,7 @@ impl Engine for Redis {
         node: &NodeAccess,
         slots: &SlotSet,
     ) -> Result<Vec<(u16, u64)>, NodeError> {
-        self.count_by_slot(node, slots).await
+        count_by_slot(&self.slow_links, node, 0, slots).await
     }
 
     async fn peers(&self, node: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
@@ -316,7 +316,7 @@ impl EngineCommands for Redis {
         disk::try_out(&self.links, node).await
     }
 
-    async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
+    async fn switch_roles(&self, replica: &Permit, master: &NodeAccess) -> RoleSwitch {
         let mut stall = None;
         let error = self.switch_in_turn(replica, master, None, &mut stall).await.err();
         RoleSwitch { stall, error }
@@ -374,8 +374,8 @@ impl EngineCommands for Redis {
         self.execute(node, &["CONFIG", "SET", "cluster-replica-no-failover", value]).await
     }
 
-    async fn take_over(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
-        self.force_failover(node, topology).await.map(drop)
+    async fn take_over(&self, replica: &Permit, topology: &Topology) -> Result<(), NodeError> {
+        self.force_failover(replica, topology).await.map(drop)
     }
 
     async fn push(
@@ -398,15 +398,18 @@ impl EngineCommands for Redis {
 
     async fn settle_hidden_keys(
         &self,
-        permit: &Permit,
-        to: &Transfer,
+        permit: &Permit<Transfer>,
         fate: HiddenKeys,
     ) -> Result<u64, NodeError> {
-        self.settle(permit, to, fate).await
+        self.settle(permit, fate).await
     }
 
-    async fn take_back(&self, transfer: &Transfer, slots: &SlotSet) -> Result<Carried, NodeError> {
-        self.undo(transfer, slots).await
+    async fn take_back(
+        &self,
+        permit: &Permit<Transfer>,
+        slots: &SlotSet,
+    ) -> Result<Carried, NodeError> {
+        self.undo(permit.transfer(), slots).await
     }
 
     async fn prompt_replicas(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -15,6 +15,7 @@ use crate::migration::{
     Arrival, Carried, Choice, Method, MigrationState, Mover, Report, Sent, Transfer,
 };
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::settings::{MIGRATE_TYPE, set};
 use crate::slots::{SlotRange, SlotSet};
 
@@ -39,7 +40,8 @@ impl Mover for Kvrocks {
         Report::of_kvrocks(export, import)
     }
 
-    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+    async fn send(&self, permit: &Permit<Transfer>) -> Result<Sent, NodeError> {
+        let transfer = permit.transfer();
         if self.choose_method(transfer).await?.changes_setting {
             self.links.run(&transfer.source, [set(MIGRATE_TYPE.0, RAW)]).await?;
         }
@@ -54,7 +56,8 @@ impl Mover for Kvrocks {
     }
 
     /// Kvrocks has no command for this, but both ends give a migration up when its connection closes.
-    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+    async fn call_off(&self, permit: &Permit<Transfer>) -> Result<Carried, NodeError> {
+        let transfer = permit.transfer();
         let is_sending =
             |it: &Report| it.task.as_ref().is_some_and(|it| it.state == MigrationState::Running);
         let report = self.report(transfer).await;

@@ -52,7 +52,7 @@ impl Clusterx for Kvrocks {
         topology: &Topology,
         permit: Option<&Permit>,
     ) -> Result<(), NodeError> {
-        let lines = lines_for(topology, id, !permit.is_some_and(|it| it.covers(node)));
+        let lines = lines_for(topology, id, PushMode { force: true, permit }.holds(node));
         self.force_nodes(node, &lines, topology.version).await
     }
 }

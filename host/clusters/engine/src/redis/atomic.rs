@@ -11,6 +11,7 @@ use super::Redis;
 use crate::migration::{Carried, Migration, MigrationState, Mover, Report, Sent, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::rehearsal::may_import;
 use crate::slots::{SlotRange, SlotSet};
 
@@ -134,7 +135,8 @@ impl Mover for Atomic<'_> {
         Report { task, ..report }
     }
 
-    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+    async fn send(&self, permit: &Permit<Transfer>) -> Result<Sent, NodeError> {
+        let transfer = permit.transfer();
         let (tasks, ()) = tokio::try_join!(self.tasks(transfer), self.0.check_databases(transfer))?;
         let (dialect, tasks) = tasks.ok_or_else(NodeError::no_migrations)?;
         let running = Vec::from_iter(tasks.iter().filter(|it| it.state == MigrationState::Running));
@@ -160,7 +162,8 @@ impl Mover for Atomic<'_> {
         Ok(Sent::Begun)
     }
 
-    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+    async fn call_off(&self, permit: &Permit<Transfer>) -> Result<Carried, NodeError> {
+        let transfer = permit.transfer();
         let mut tasks = self.tasks(transfer).await?.into_iter().flat_map(|(_, tasks)| tasks);
         match tasks.find(|it| it.is_for(transfer) && it.is_active()) {
             None => {}

@@ -4,12 +4,12 @@
 use redis::{Cmd, Pipeline};
 
 use super::Redis;
-use super::key_by_key::{count_keys, migrate_to};
+use super::key_by_key::migrate_to;
 use super::open_slots::set_slot;
 use super::topology::resolve;
 use crate::link::command;
 use crate::migration::{HiddenKeys, Transfer};
-use crate::node::{NodeAccess, NodeError};
+use crate::node::NodeError;
 use crate::permit::Permit;
 use crate::slots::SlotSet;
 
@@ -17,27 +17,14 @@ const KEYS_AT_ONCE: usize = 100;
 const PATIENCE_MS: u64 = 10_000;
 
 impl Redis {
-    pub(super) async fn count_by_slot(
-        &self,
-        node: &NodeAccess,
-        slots: &SlotSet,
-    ) -> Result<Vec<(u16, u64)>, NodeError> {
-        if slots.is_empty() {
-            return Ok(vec![]);
-        }
-        let counts: Vec<u64> =
-            self.slow_links.within(node, 0, Vec::from_iter(slots.iter().map(count_keys))).await?;
-        Ok(slots.iter().zip(counts).filter(|(_, keys)| *keys > 0).collect())
-    }
-
     /// Implements [`EngineCommands::settle_hidden_keys`](crate::EngineCommands::settle_hidden_keys).
     pub(super) async fn settle(
         &self,
-        permit: &Permit,
-        to: &Transfer,
+        permit: &Permit<Transfer>,
         fate: HiddenKeys,
     ) -> Result<u64, NodeError> {
-        let (holder, host, mut returned) = (permit.server(), resolve(&to.target.addr).await?, 0);
+        let to = permit.transfer();
+        let (holder, host, mut returned) = (&to.source, resolve(&to.target.addr).await?, 0);
         for slot in SlotSet::from(to.slots).iter() {
             let list = command(&[
                 "CLUSTER",

@@ -25,8 +25,10 @@ use self::stages::Stages;
 use super::migrate::foreign_slot;
 use super::topology::resolve;
 use super::{Redis, databases};
+use crate::link::NodeConnections;
 use crate::migration::{Carried, Mover, Report, Sent, Transfer};
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::slots::SlotSet;
 
 /// A slot migration moves its keys in time slices of this length. After each slice, control returns to the caller.
@@ -45,7 +47,8 @@ impl Mover for KeyByKey<'_> {
         self.0.claims(transfer).await
     }
 
-    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+    async fn send(&self, permit: &Permit<Transfer>) -> Result<Sent, NodeError> {
+        let transfer = permit.transfer();
         let (conflicts, ()) =
             tokio::try_join!(self.0.reopen_slots(transfer), self.0.check_databases(transfer))?;
         // Conflicts are returned at once, so that a later failure cannot hide them.
@@ -57,7 +60,8 @@ impl Mover for KeyByKey<'_> {
     }
 
     /// Closes the open slots of which no key has moved, and goes on with the others.
-    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+    async fn call_off(&self, permit: &Permit<Transfer>) -> Result<Carried, NodeError> {
+        let transfer = permit.transfer();
         let conflicts = self.0.reopen_slots(transfer).await?;
         if conflicts > 0 {
             return Ok(Carried { keys: 0, conflicts });
@@ -164,10 +168,24 @@ impl Redis {
         database: u32,
         slots: &SlotSet,
     ) -> Result<u64, NodeError> {
-        let counts: Vec<u64> =
-            self.links.within(node, database, Vec::from_iter(slots.iter().map(count_keys))).await?;
-        Ok(counts.iter().sum())
+        let counts = count_by_slot(&self.links, node, database, slots).await?;
+        Ok(counts.iter().map(|(_, keys)| keys).sum())
     }
+}
+
+/// Those of `slots` in which a node has keys of one database, each with their number.
+pub(super) async fn count_by_slot(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    database: u32,
+    slots: &SlotSet,
+) -> Result<Vec<(u16, u64)>, NodeError> {
+    if slots.is_empty() {
+        return Ok(vec![]);
+    }
+    let counts: Vec<u64> =
+        links.within(node, database, Vec::from_iter(slots.iter().map(count_keys))).await?;
+    Ok(slots.iter().zip(counts).filter(|(_, keys)| *keys > 0).collect())
 }
 
 /// A `MIGRATE` to `target`, whose IP address is `host`, without its keys.

@@ -24,6 +24,7 @@ use crate::engine::Engine;
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
+use crate::permit::Permit;
 use crate::release::Release;
 use crate::slots::SlotRange;
 use crate::topology::{Pushed, Role, Topology};
@@ -75,15 +76,16 @@ impl Redis {
     /// promotion is then refused as long as that master is up, because the election is newer than Portolan's topology.
     pub(super) async fn promote(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         view: &GossipView,
         topology: &Topology,
         is_decided: bool,
     ) -> Result<Pushed, NodeError> {
+        let node = permit.server();
         let old = view.me().master.as_ref().and_then(|id| view.get(id));
         // If `CLUSTER NODES` lists the old master without an address, a different server has answered at that address.
         let Some((old, addr)) = old.and_then(|old| Some((old, old.addr.as_ref()?))) else {
-            return self.force_failover(node, topology).await;
+            return self.force_failover(permit, topology).await;
         };
         if old.is_there() && !is_decided {
             return Err(replaced_by(addr));
@@ -99,7 +101,7 @@ impl Redis {
             OldMaster::Itself if is_decided => {
                 let may_stay = topology.appointed.contains(&view.me().id)
                     && !is_known_to_lack_data(&old.id, topology);
-                self.hand_over(node, &node.to(addr), topology, may_stay).await
+                self.hand_over(permit, &node.to(addr), topology, may_stay).await
             }
             OldMaster::Itself => Err(replaced_by(addr)),
             OldMaster::Silent if old.is_there() && !is_lost && !self.has_ended(addr).await => {
@@ -119,7 +121,7 @@ impl Redis {
                 let heir = old.slots.iter().next().and_then(|slot| now.get(now.owner(slot)?));
                 match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
                     Some(heir) => Err(replaced_by(heir.addr.as_ref().unwrap_or(addr))),
-                    None => self.force_failover(node, topology).await,
+                    None => self.force_failover(permit, topology).await,
                 }
             }
         }
@@ -145,11 +147,12 @@ impl Redis {
     /// accepted writes since. Its data is not checked yet, and it may have lost nothing.
     async fn hand_over(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         old: &NodeAccess,
         topology: &Topology,
         may_stay: bool,
     ) -> Result<Pushed, NodeError> {
+        let node = permit.server();
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
         if ours.role == Role::Master {
             // Another request has promoted it meanwhile. Its new replication id would make the old master look restarted.
@@ -172,7 +175,7 @@ impl Redis {
                 // disconnected until the leader has checked the master's data.
                 return Ok(Pushed::MasterIsBack);
             }
-            let forced = self.force_failover(node, topology).await;
+            let forced = self.force_failover(permit, topology).await;
             if is_held_here {
                 self.restore_password(node).await?;
             }
@@ -183,7 +186,7 @@ impl Redis {
         if ours.is_held {
             self.restore_password(node).await?;
         }
-        self.switch_in_turn(node, old, Some(topology), &mut None).await
+        self.switch_in_turn(permit, old, Some(topology), &mut None).await
     }
 
     /// Blocks writes on a restarted master, unless it has already accepted some since its start. Returns true if it has
@@ -210,11 +213,12 @@ impl Redis {
     /// over without an election, which spares clients the wait for votes.
     pub(super) async fn switch_in_turn(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         old: &NodeAccess,
         topology: Option<&Topology>,
         stall: &mut Option<Duration>,
     ) -> Result<Pushed, NodeError> {
+        let node = permit.server();
         self.hears_of_slots(node, old).await?;
         let successor = self.prepare_takeover(node, topology).await?;
         let view = &successor.view;
@@ -232,7 +236,7 @@ impl Redis {
                 // itself.
                 Err(NodeError::Refused(_)) => {
                     let _epoch = self.turns.take(Turn::Epoch, cluster).await;
-                    return self.fail_over(node, &[], vec![], HAND_OVER).await;
+                    return self.fail_over(permit, &[], vec![], HAND_OVER).await;
                 }
                 paused => paused?,
             }
@@ -253,7 +257,7 @@ impl Redis {
                 let _ = self.resume(old).await;
             }
             let turns = (pause, epoch?);
-            let seized = self.seize(node, &successor).await?;
+            let seized = self.seize(permit, &successor).await?;
             drop(turns);
             if self.has_role_within(old, Role::Slave, HAND_OVER).await == Ok(true) {
                 let _ = self.resume(old).await;
@@ -321,10 +325,10 @@ impl Redis {
     /// Promotes a replica under a new epoch, even without the consent of its master or the other masters.
     pub(super) async fn force_failover(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
-        self.seize(node, &self.prepare_takeover(node, Some(topology)).await?).await
+        self.seize(permit, &self.prepare_takeover(permit.server(), Some(topology)).await?).await
     }
 
     async fn prepare_takeover(
@@ -350,10 +354,11 @@ impl Redis {
         })
     }
 
-    async fn seize(&self, node: &NodeAccess, successor: &Successor) -> Result<Pushed, NodeError> {
+    async fn seize(&self, permit: &Permit, successor: &Successor) -> Result<Pushed, NodeError> {
+        let node = permit.server();
         let before = &successor.view;
         if successor.tries_election {
-            if let elected @ Ok(_) = self.fail_over(node, &["FORCE"], vec![], VOTE).await {
+            if let elected @ Ok(_) = self.fail_over(permit, &["FORCE"], vec![], VOTE).await {
                 return elected;
             }
             let now = self.view(node).await?;
@@ -364,18 +369,19 @@ impl Redis {
             }
         }
         let marks = self.marks_for(node, before, &successor.imports).await;
-        self.fail_over(node, &["TAKEOVER"], marks, TAKE_OVER).await
+        self.fail_over(permit, &["TAKEOVER"], marks, TAKE_OVER).await
     }
 
     /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. The extra commands in `marks` are sent in the
     /// same pipeline, so that no client's command runs between the failover command and them.
     async fn fail_over(
         &self,
-        node: &NodeAccess,
+        permit: &Permit,
         how: &[&str],
         marks: Vec<Cmd>,
         time: Duration,
     ) -> Result<Pushed, NodeError> {
+        let node = permit.server();
         let mut commands = Pipeline::new();
         commands.add_command(command(&["CLUSTER", "FAILOVER"])).arg(how);
         for mark in marks {

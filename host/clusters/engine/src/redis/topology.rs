@@ -138,7 +138,13 @@ impl Redis {
             }
             (None, Role::Slave) if is_own(topology, id, view) => {
                 let is_decided = mode.force || topology.appointed.contains(id);
-                self.promote(node, view, topology, is_decided).await?
+                let permit = mode.permit_for(node).ok_or_else(|| {
+                    NodeError::Refused(message!(
+                        "cluster-it-is-still-replica",
+                        "it is still a replica"
+                    ))
+                })?;
+                self.promote(permit, view, topology, is_decided).await?
             }
             (None, Role::Slave) => self.free(node, view, topology, mode).await?,
             (None, Role::Master) => self.claim(node, view, member, topology).await?,

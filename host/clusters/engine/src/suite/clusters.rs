@@ -49,27 +49,16 @@ async fn the_higher_version_wins(rig: &mut Rig<'_>) -> ScenarioResult {
     rig.settle(STEP).await?;
     let node = &rig.nodes[0];
     let engine = rig.stage.engine();
-    let pushed = engine
-        .push(
-            &node.access,
-            &node.id,
-            &old,
-            PushMode { force: false, permit: Some(&Permit::by_consent(&node.access)) },
-        )
-        .await;
+    let permit = Permit::by_consent(&node.access);
+    let push = |force| {
+        engine.push(&node.access, &node.id, &old, PushMode { force, permit: Some(&permit) })
+    };
+    let pushed = push(false).await;
     ensure(STEP, matches!(pushed, Err(NodeError::Refused(_))), || {
         format!("a node that knows better says {pushed:?}")
     })?;
     rig.settle(STEP).await?;
-    let forced = engine
-        .push(
-            &node.access,
-            &node.id,
-            &old,
-            PushMode { force: true, permit: Some(&Permit::by_consent(&node.access)) },
-        )
-        .await;
-    forced.map_err(|error| failure(STEP, format!("forced: {error}")))?;
+    push(true).await.map_err(|error| failure(STEP, format!("forced: {error}")))?;
     let probe = engine.probe(&node.access).await;
     let probe = probe.map_err(|error| failure(STEP, error))?;
     let is_old = (probe.cluster_state, probe.role) == (ClusterState::At(old.version), Role::Master);

@@ -8,6 +8,7 @@ use super::rig::{PATIENCE, Rig};
 use super::{ScenarioResult, Stage, ensure, failure};
 use crate::keyslot::hash_slot;
 use crate::migration::{Arrival, Method, MigrationState, Mover, Report, Sent, StepTerms, Transfer};
+use crate::permit::Permit;
 use crate::slots::{SlotRange, SlotSet};
 
 const SOURCE: usize = 0;
@@ -25,7 +26,7 @@ pub async fn a_migration_carries_slots_and_keys(stage: &dyn Stage) -> ScenarioRe
 
     let transfer = transfer(&rig, moving);
     let mover = start(&rig, &transfer).await?;
-    let again = mover.send(&transfer).await;
+    let again = mover.send(&Permit::by_consent(&transfer)).await;
     let has_arrived = arrived(&mover.report(&transfer).await, moving) == moving.into();
     ensure(STEP, again.is_ok() || has_arrived, || format!("asked once more, it says {again:?}"))?;
     carry_through(&mut rig, &*mover, moving).await?;
@@ -52,7 +53,7 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
     let mover = start(&rig, &whole).await?;
     let deadline = Instant::now() + PATIENCE;
     let at_target = loop {
-        mover.call_off(&whole).await.map_err(|error| failure(STEP, error))?;
+        mover.call_off(&Permit::by_consent(&whole)).await.map_err(|error| failure(STEP, error))?;
         let report = mover.report(&whole).await;
         if is_quiet(&report, moving) {
             break arrived(&report, moving);
@@ -60,7 +61,7 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
         ensure(STEP, Instant::now() < deadline, || format!("it does not end: {report:?}"))?;
         sleep(LOOK_AGAIN).await;
     };
-    let again = mover.call_off(&whole).await;
+    let again = mover.call_off(&Permit::by_consent(&whole)).await;
     ensure(STEP, again.is_ok(), || format!("called off once more, it says {again:?}"))?;
     let at_source = SlotSet::from(moving).without(&at_target);
     let kept = at_source.without(&own_slots(&rig, SOURCE).await?);
@@ -115,7 +116,7 @@ async fn start<'a>(rig: &Rig<'a>, transfer: &Transfer) -> ScenarioResult<Box<dyn
     let choice = engine.choose(transfer, StepTerms::default()).await;
     let method = choice.map_err(|error| failure(STEP, error))?.method;
     let mover = engine.mover(method).map_err(|error| failure(STEP, error))?;
-    match (mover.send(transfer).await, method) {
+    match (mover.send(&Permit::by_consent(transfer)).await, method) {
         (Ok(Sent::Carried(_)), Method::KeyByKey) | (Ok(Sent::Begun), _) => Ok(mover),
         (sent, _) => Err(failure(STEP, format!("{sent:?}"))),
     }
@@ -153,7 +154,8 @@ async fn carry_through(rig: &mut Rig<'_>, mover: &dyn Mover, slots: SlotRange) -
             rest = rest.without(&moved);
             rig.move_slots(&moved, SOURCE, TARGET);
         } else if report.task.is_none() {
-            mover.send(&transfer(rig, part)).await.map_err(|error| failure(STEP, error))?;
+            let permit = Permit::by_consent(&transfer(rig, part));
+            mover.send(&permit).await.map_err(|error| failure(STEP, error))?;
         } else {
             sleep(LOOK_AGAIN).await;
         }

@@ -289,11 +289,13 @@ impl Mover for TwinMover<'_> {
         }
     }
 
-    async fn send(&self, transfer: &Transfer) -> Result<Sent, NodeError> {
+    async fn send(&self, permit: &Permit<Transfer>) -> Result<Sent, NodeError> {
+        let transfer = permit.transfer();
         self.0.at(&transfer.source, |network| network.migrate(transfer)).await
     }
 
-    async fn call_off(&self, transfer: &Transfer) -> Result<Carried, NodeError> {
+    async fn call_off(&self, permit: &Permit<Transfer>) -> Result<Carried, NodeError> {
+        let transfer = permit.transfer();
         self.0.abort_import(transfer).await.map(|()| Carried::default())
     }
 }

@@ -11,15 +11,16 @@
 //! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients
 //!   depends on the probe history, so `control::decide` weighs that.
 
+mod moves;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_consensus::Consistency;
 use portolan_engine::{
-    Carried, Case, ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Erasure,
-    HiddenKeys, MasterData, Method, NodeAccess, NodeAddr, NodeError, NodeId, Permit, Probe,
-    Profile, PushMode, Pushed, RoleSwitch, Sent, SlotRange, SlotSet, StandingConnection, TopKeys,
-    Topology, Transfer,
+    Case, ClusterMode, DataMark, DiskRoom, EngineCommands, EngineKind, Erasure, MasterData,
+    NodeAccess, NodeAddr, NodeError, NodeId, Permit, Probe, Profile, PushMode, Pushed, RoleSwitch,
+    SlotRange, StandingConnection, Topology,
 };
 use portolan_types::{Message, message};
 
@@ -163,30 +164,6 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Checks that Portolan may send a command to a migration's source master, and that the server there is the
-    /// expected node. `warrant` says on whose authority the command is sent.
-    async fn admit_source(
-        self,
-        transfer: &Transfer,
-        warrant: Warrant,
-    ) -> Result<Transfer, NodeError> {
-        let source = self.admit_end(&transfer.source, warrant).await?;
-        Ok(Transfer { source, ..transfer.clone() })
-    }
-
-    /// Admits one end of a migration. If the caller has named a process there, commands go to that one alone.
-    async fn admit_end(self, end: &NodeAccess, warrant: Warrant) -> Result<NodeAccess, NodeError> {
-        let admitted = self.admit(self.node_of(end)?, warrant).await?;
-        Ok(NodeAccess { process: end.process.clone().or(admitted.process), ..admitted })
-    }
-
-    fn node_of(self, access: &NodeAccess) -> Result<&'a Node, NodeError> {
-        let found = self.cluster.nodes().find(|(_, node)| node.addr == access.addr);
-        found.map(|(_, node)| node).ok_or_else(|| {
-            NodeError::Refused(message!("node-it-is-not-in-its", "it is not in its topology"))
-        })
-    }
-
     fn master_of(self, node: &Node) -> Option<&'a Node> {
         self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
     }
@@ -313,7 +290,8 @@ impl Door<'_> {
         replica: &Node,
         topology: &Topology,
     ) -> Result<(), NodeError> {
-        self.commands()?.take_over(&self.admit(replica, Warrant::Ordered).await?, topology).await
+        let permit = Permit::by_consent(&self.admit(replica, Warrant::Ordered).await?);
+        self.commands()?.take_over(&permit, topology).await
     }
 
     pub(crate) async fn switch_roles(self, replica: &Node, master: &Node) -> RoleSwitch {
@@ -322,7 +300,9 @@ impl Door<'_> {
             self.admit(replica, Warrant::Ordered),
             self.admit(master, Warrant::Ordered)
         ) {
-            Ok((commands, replica, master)) => commands.switch_roles(&replica, &master).await,
+            Ok((commands, replica, master)) => {
+                commands.switch_roles(&Permit::by_consent(&replica), &master).await
+            }
             Err(error) => RoleSwitch { stall: None, error: Some(error) },
         }
     }
@@ -360,7 +340,7 @@ impl Door<'_> {
         if let Err(error @ NodeError::Stranger(_)) = self.nodes.probe(self.cluster, master).await {
             return Err(error);
         }
-        commands.fail_over_by(sentinel, name).await
+        commands.fail_over_by(&Permit::by_consent(sentinel), name).await
     }
 
     /// Clears the leftovers of another group from a node of a cluster that is being taken over or created. `probe` is
@@ -566,88 +546,6 @@ impl Door<'_> {
 
     pub(crate) async fn save_settings(self, node: &Node) -> Result<(), NodeError> {
         self.commands()?.save_settings(&self.admit(node, Warrant::Ordered).await?).await
-    }
-}
-
-/// The commands that are sent to database nodes during slot migrations.
-impl Door<'_> {
-    pub(crate) async fn load_functions(self, node: &Node, code: &str) -> Result<(), NodeError> {
-        self.commands()?.load_functions(&self.admit(node, Warrant::Own).await?, code).await
-    }
-
-    /// Sends slots. The target's identity is checked too, because a Kvrocks target deletes any keys that it has in them.
-    pub(crate) async fn send(self, method: Method, transfer: &Transfer) -> Result<Sent, NodeError> {
-        let transfer = self.admit_both(transfer, Warrant::Own).await?;
-        self.commands()?.mover(method)?.send(&transfer).await
-    }
-
-    pub(crate) async fn call_off(
-        self,
-        method: Method,
-        transfer: &Transfer,
-    ) -> Result<Carried, NodeError> {
-        let transfer = match method {
-            // Valkey cancels at the source, so its target need not answer.
-            Method::Atomic => self.admit_source(transfer, Warrant::Undo).await?,
-            Method::KeyByKey | Method::Kvrocks => self.admit_both(transfer, Warrant::Undo).await?,
-        };
-        self.commands()?.mover(method)?.call_off(&transfer).await
-    }
-
-    pub(crate) async fn take_back(
-        self,
-        transfer: &Transfer,
-        slots: &SlotSet,
-    ) -> Result<Carried, NodeError> {
-        self.commands()?.take_back(&self.admit_both(transfer, Warrant::Undo).await?, slots).await
-    }
-
-    pub(crate) async fn settle_hidden_keys(
-        self,
-        transfer: &Transfer,
-        fate: HiddenKeys,
-    ) -> Result<u64, NodeError> {
-        let transfer = self.admit_both(transfer, Warrant::Ordered).await?;
-        self.commands()?
-            .settle_hidden_keys(&Permit::by_consent(&transfer.source), &transfer, fate)
-            .await
-    }
-
-    async fn admit_both(
-        self,
-        transfer: &Transfer,
-        warrant: Warrant,
-    ) -> Result<Transfer, NodeError> {
-        let (source, target) = tokio::try_join!(
-            self.admit_end(&transfer.source, warrant),
-            self.admit_end(&transfer.target, warrant)
-        )?;
-        Ok(Transfer { source, target, ..transfer.clone() })
-    }
-
-    pub(crate) async fn abort_import(self, transfer: &Transfer) -> Result<(), NodeError> {
-        let target = self.admit_end(&transfer.target, Warrant::Undo).await?;
-        self.commands()?.abort_import(&Transfer { target, ..transfer.clone() }).await
-    }
-
-    pub(crate) async fn keep_sent_keys(self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.commands()?.keep_sent_keys(&self.admit_source(transfer, Warrant::Undo).await?).await
-    }
-
-    pub(crate) async fn prompt_replicas(self, master: &Node) -> Result<(), NodeError> {
-        self.commands()?.prompt_replicas(&self.admit(master, Warrant::Own).await?).await
-    }
-
-    pub(crate) async fn track_hot_keys(
-        self,
-        master: &Node,
-        time: Duration,
-    ) -> Result<TopKeys, NodeError> {
-        self.commands()?.track_hot_keys(&self.admit(master, Warrant::Ordered).await?, time).await
-    }
-
-    pub(crate) async fn free_clients(self, node: &Node, ago: Duration) -> Result<usize, NodeError> {
-        self.commands()?.free_clients(&self.admit(node, Warrant::Undo).await?, ago).await
     }
 }
 
