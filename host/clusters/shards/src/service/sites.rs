@@ -45,10 +45,10 @@ impl<'a> ClusterAtSites<'a> {
         cluster: &Cluster,
         loss: SiteLoss<'_>,
         afresh: bool,
-    ) -> Vec<ShardOutlook> {
+    ) -> Result<Vec<ShardOutlook>, ShardsError> {
         let answers = match afresh {
-            true => Arc::new(Box::pin(self.ask(cluster)).await),
-            false => self.answers(cluster).await,
+            true => Arc::new(Box::pin(self.ask(cluster)).await?),
+            false => self.answers(cluster).await?,
         };
         self.after_loss(cluster, &answers, loss).await
     }
@@ -59,19 +59,19 @@ impl<'a> ClusterAtSites<'a> {
         self,
         cluster: &Cluster,
         relocation: Relocation<'_>,
-    ) -> Vec<ShardOutlook> {
+    ) -> Result<Vec<ShardOutlook>, ShardsError> {
         if cluster.is_watched {
-            return staying(cluster, relocation);
+            return Ok(staying(cluster, relocation));
         }
         if let Some(answers) = self.last_answers(cluster) {
-            let outlooks = self.after_relocation(cluster, &answers, relocation).await;
+            let outlooks = self.after_relocation(cluster, &answers, relocation).await?;
             // If the cached probe results show a reason why a master cannot move, probe again: the problem may have
             // been fixed since.
             if outlooks.iter().all(|it| it.obstacle.is_none()) {
-                return outlooks;
+                return Ok(outlooks);
             }
         }
-        let answers = Box::pin(self.ask(cluster)).await;
+        let answers = Box::pin(self.ask(cluster)).await?;
         self.after_relocation(cluster, &answers, relocation).await
     }
 
@@ -141,7 +141,7 @@ impl<'a> ClusterAtSites<'a> {
                 .filter_map(Shard::master)
                 .any(|it| from.iter().any(|site| it.is_at(site)))
         {
-            let successors = self.answers(&cluster).await.survey(&cluster).joining(from, to);
+            let successors = self.answers(&cluster).await?.survey(&cluster).joining(from, to);
             hand_over_all(
                 self.failovers,
                 self.cluster_ref,
@@ -220,23 +220,23 @@ impl<'a> ClusterAtSites<'a> {
         self.failovers.nodes.last_answers.get(self.cluster_ref).filter(|it| it.are_of(cluster))
     }
 
-    async fn answers(self, cluster: &Cluster) -> Arc<NodeAnswers> {
+    async fn answers(self, cluster: &Cluster) -> Result<Arc<NodeAnswers>, ShardsError> {
         match self.last_answers(cluster) {
-            Some(answers) => answers,
-            None => Arc::new(Box::pin(self.ask(cluster)).await),
+            Some(answers) => Ok(answers),
+            None => Box::pin(self.ask(cluster)).await.map(Arc::new),
         }
     }
 
-    async fn ask(self, cluster: &Cluster) -> NodeAnswers {
+    async fn ask(self, cluster: &Cluster) -> Result<NodeAnswers, ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let seen = nodes.probe_all(cluster).await;
         let settings = nodes.failover_settings(cluster, &seen).await;
-        let stored = Readings::load(store, self.cluster_ref).await.unwrap_or_default().by_master();
+        let stored = Readings::load(store, self.cluster_ref).await?.by_master();
         let last = nodes.last_answers.get(self.cluster_ref);
-        NodeAnswers::new(cluster, seen, settings, |id| {
+        Ok(NodeAnswers::new(cluster, seen, settings, |id| {
             let mut known = last.iter().flat_map(|it| &it.readings).chain(&stored);
             known.find(|(master, _)| master == id).map(|(_, it)| it.clone())
-        })
+        }))
     }
 
     async fn after_loss(
@@ -244,10 +244,10 @@ impl<'a> ClusterAtSites<'a> {
         cluster: &Cluster,
         answers: &NodeAnswers,
         loss: SiteLoss<'_>,
-    ) -> Vec<ShardOutlook> {
-        let moving = self.failovers.store.under_way(self.cluster_ref).await.unwrap_or_default();
+    ) -> Result<Vec<ShardOutlook>, ShardsError> {
+        let moving = self.failovers.store.under_way(self.cluster_ref).await?;
         let options = self.failovers.nodes.options.with(&cluster.settings);
-        loss.forecast(answers.survey(cluster), &answers.readings, &moving, &options)
+        Ok(loss.forecast(answers.survey(cluster), &answers.readings, &moving, &options))
     }
 
     async fn after_relocation(
@@ -255,10 +255,10 @@ impl<'a> ClusterAtSites<'a> {
         cluster: &Cluster,
         answers: &NodeAnswers,
         relocation: Relocation<'_>,
-    ) -> Vec<ShardOutlook> {
+    ) -> Result<Vec<ShardOutlook>, ShardsError> {
         let survey = answers.survey(cluster);
         let (site, mut outlooks) = match relocation {
-            Relocation::Return(site) => return survey.returning(site),
+            Relocation::Return(site) => return Ok(survey.returning(site)),
             Relocation::Evacuate { site, to } => (site, survey.leaving(site, to)),
         };
         // Skip a master that does not answer, because it cannot hand over. Automatic failover replaces it, if the
@@ -273,11 +273,11 @@ impl<'a> ClusterAtSites<'a> {
                 votes: DownVotes { down: 1, voters: 1 },
                 election: Duration::ZERO,
             };
-            let lost = self.after_loss(cluster, answers, loss).await.into_iter();
+            let lost = self.after_loss(cluster, answers, loss).await?.into_iter();
             outlooks.extend(lost.filter(|it| silent.contains(&it.index)));
             outlooks.sort_by_key(|it| it.index);
         }
-        outlooks
+        Ok(outlooks)
     }
 
     /// Takes one step of a site's evacuation, or of undoing it. It probes the cluster's nodes first. Then it stores
@@ -289,7 +289,7 @@ impl<'a> ClusterAtSites<'a> {
     ) -> Result<RelocationStep, ShardsError> {
         let store = &self.failovers.store;
         let probed = store.cluster(self.cluster_ref).await?;
-        let mut answers = self.ask(&probed.document).await;
+        let mut answers = self.ask(&probed.document).await?;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
         // Use the latest stored cluster for this step of moving masters, if its topology version and nodes are
         // unchanged since the probes. An unrelated write by the leader then causes no conflict and no retry.
@@ -297,7 +297,7 @@ impl<'a> ClusterAtSites<'a> {
         let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
         self.end_pauses(survey).await;
-        let outlooks = self.after_relocation(survey.cluster, &answers, relocation).await;
+        let outlooks = self.after_relocation(survey.cluster, &answers, relocation).await?;
         let step = RelocationStep::decide(survey, relocation, &outlooks, force);
         if step.cluster != stored.document {
             store.amend(self.cluster_ref, &stored, step.cluster.clone(), &step.events).await?;

@@ -116,7 +116,7 @@ async fn a_lagging_replica_stops_no_master_and_only_force_picks_another_site() {
 
     stage.twin.kill(&nodes[3]);
     sleep(5 * SECOND).await;
-    let forecast = stage.at_sites().forecast(&stage.stored(), LEAVE).await;
+    let forecast = stage.at_sites().forecast(&stage.stored(), LEAVE).await.unwrap();
     assert_eq!(forecast[0].obstacle.as_ref().unwrap().kind, ObstacleKind::Unfit);
     assert_eq!(forecast[0].successor.as_ref().unwrap().node.addr, nodes[2]);
     attempt(&stage, LEAVE, false).await;

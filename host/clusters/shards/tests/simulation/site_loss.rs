@@ -84,7 +84,7 @@ async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Re
     };
     let mut shown = Cluster::clone(&before);
     defect(&mut shown);
-    let forecast = stage.at_sites().forecast_loss(&shown, loss, false).await;
+    let forecast = stage.at_sites().forecast_loss(&shown, loss, false).await.unwrap();
     count(&forecast, coverage);
 
     kill(stage, loss, random.random());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use portolan_shards::{
     Cluster, ClusterAtSites, ClusterRef, DownVotes, NODES_AT_ONCE, ObstacleKind, ShardOutlook,
-    Shards, SiteLoss,
+    Shards, ShardsError, SiteLoss,
 };
 use portolan_site_model::{
     AddressBook, DataForecast, Dependency, DependencyKind, Effort, MasterMove, Proof,
@@ -56,18 +56,22 @@ pub(crate) async fn forecast(
     let mut answers = stream::iter(asked).buffered(AT_ONCE);
     let mut forecast = DataForecast::default();
     while let Some((cluster_ref, cluster, outlooks)) = answers.next().await {
-        if outlooks.is_err() {
+        let outlooks = match outlooks {
+            Ok(outlooks) => outlooks.map_err(|error| error.to_message()),
+            Err(_) => Err(message!(
+                "site-nodes-not-probed-yet",
+                "its nodes have not been probed yet: try again"
+            )),
+        };
+        let outlooks = outlooks.unwrap_or_else(|reason| {
             forecast.evidence.decided.push(Dependency::new(
                 DependencyKind::Failover,
                 Message::verbatim(cluster_ref),
                 Proof::Unproven,
-                message!(
-                    "site-nodes-not-probed-yet",
-                    "its nodes have not been probed yet: try again"
-                ),
+                reason,
             ));
-        }
-        let outlooks = outlooks.unwrap_or_default();
+            vec![]
+        });
         add(&mut forecast, cluster_ref, cluster, &outlooks);
         evidence::add(&mut forecast.evidence, (cluster_ref, cluster), scenario, &outlooks, effort);
     }
@@ -90,7 +94,7 @@ async fn outlooks(
     scenario: &Scenario,
     quorum: &QuorumForecast,
     afresh: bool,
-) -> Vec<ShardOutlook> {
+) -> Result<Vec<ShardOutlook>, ShardsError> {
     let site = &scenario.site;
     if scenario.change == SiteChange::Loss && cluster.nodes().any(|(_, it)| it.is_at(site)) {
         let loss = SiteLoss {
@@ -102,7 +106,7 @@ async fn outlooks(
     }
     match relocation(scenario).filter(|it| it.concerns(cluster)) {
         Some(relocation) => at_sites.forecast(cluster, relocation).await,
-        None => vec![],
+        None => Ok(vec![]),
     }
 }
 
