@@ -74,6 +74,7 @@ fn the_documents_of_level_5_are_read_whole() {
 #[test]
 fn the_documents_of_level_6_are_read_whole() {
     let fixture = include_str!("../tests/level-6.json");
+    is_read_whole_from::<Cluster>(fixture, "cluster/ns/set");
     is_read_whole_from::<Migrations>(fixture, "migrations/ns/c");
     is_read_whole_from::<Plans>(fixture, "plans/ns/c");
 }

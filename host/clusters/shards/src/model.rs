@@ -436,6 +436,7 @@ pub(crate) mod samples {
             sequence: 0,
             process: None,
             placement: crate::placement::Placement::default(),
+            originals: std::collections::BTreeMap::new(),
         }
     }
 

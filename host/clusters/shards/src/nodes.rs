@@ -304,13 +304,23 @@ impl Nodes {
         topology.ok().flatten().unwrap_or_default().migrating
     }
 
-    /// The failover settings that the operator has configured on each node, or defaults for a node that did not answer.
-    /// `seen` and the result are in the order of [`Cluster::nodes`].
+    /// [`Nodes::known_failover_settings`], with defaults for a node that did not answer.
     pub(crate) async fn failover_settings(
         &self,
         cluster: &Cluster,
         seen: &[ProbeResult],
     ) -> Vec<FailoverSettings> {
+        let known = self.known_failover_settings(cluster, seen).await;
+        known.into_iter().map(Option::unwrap_or_default).collect()
+    }
+
+    /// The failover settings that the operator has configured on each node that answers. `seen` and the result are in
+    /// the order of [`Cluster::nodes`].
+    pub(crate) async fn known_failover_settings(
+        &self,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) -> Vec<Option<FailoverSettings>> {
         let asked = cluster.nodes().zip(seen).map(|((_, node), seen)| async move {
             seen.as_ref().ok()?;
             let (engine, access) = self.reach(cluster, node).ok()?;
@@ -322,7 +332,7 @@ impl Nodes {
             }
             Some(settings)
         });
-        join_all(asked).await.into_iter().map(Option::unwrap_or_default).collect()
+        join_all(asked).await
     }
 
     /// One warning for each setting of these nodes that risks data loss, and for each shard whose nodes are all in one

@@ -81,6 +81,7 @@ pub use offline::relocation::Relocation;
 pub use offline::restore::Restoration;
 pub use offline::stored_data::StoredData;
 pub use options::{Limits, Options, Profile, RaftOptions, ReadMode, StartMode};
+pub use peers::addresses::is_loopback;
 pub use peers::refusal_log::RefusalLog;
 pub use peers::rpc::{AskError, AskTimeout};
 pub use portolan_seal::{ClusterKey, KeyId, SealError};

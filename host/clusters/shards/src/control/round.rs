@@ -302,10 +302,8 @@ impl<'a> Rounds<'a> {
                 self.count_lost_writes(&stored.document, &plan.uncounted)
             );
             for (index, event) in lost {
-                if !observation.evidence[index].keeps_nothing {
-                    plan.cluster.shards[index].note_stray_loss(&event);
-                }
-                plan.events.push(event);
+                let is_cache = observation.evidence[index].keeps_nothing;
+                plan.events.push(plan.cluster.shards[index].lose_strays(event, is_cache));
             }
             match self.commit(&stored, &plan.cluster, &plan.events).await {
                 Ok(after) => stored = after,

@@ -191,7 +191,7 @@ impl Node {
             is_kept_from_elections: false,
             evacuation: None,
             adopted: node.process,
-            originals: BTreeMap::new(),
+            originals: node.originals,
         }
     }
 }
@@ -217,4 +217,6 @@ pub struct NewNode {
     pub process: Option<String>,
     /// The node's site and failover priority.
     pub placement: Placement,
+    /// The [`Node::originals`] that it inherits from a lost node at its address.
+    pub originals: BTreeMap<String, Option<String>>,
 }

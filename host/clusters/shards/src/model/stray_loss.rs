@@ -39,6 +39,14 @@ impl Shard {
         reports.push(text.clone());
     }
 
+    /// Returns the event of a loss, and keeps that loss open unless the shard is a cache.
+    pub(crate) fn lose_strays(&mut self, event: NewEvent, is_cache: bool) -> NewEvent {
+        if !is_cache {
+            self.note_stray_loss(&event);
+        }
+        event
+    }
+
     pub(crate) fn accept_stray_loss(&mut self) {
         self.stray_loss.take_if(|it| it.kept_by.is_empty());
         self.stray_loss.iter_mut().for_each(|it| it.is_accepted = true);

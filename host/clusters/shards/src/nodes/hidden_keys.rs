@@ -32,9 +32,9 @@ impl Nodes {
     pub(crate) async fn hidden_keys(
         &self,
         (cluster_ref, cluster): (&ClusterRef, &Cluster),
+        jobs: &[Job],
         master: &Node,
     ) -> Result<Option<(SlotSet, u64)>, ShardsError> {
-        let jobs = self.store.jobs(cluster_ref).await?;
         if jobs.iter().any(Job::is_running) {
             return Ok(None);
         }
@@ -47,7 +47,7 @@ impl Nodes {
                     .here(cluster_ref)
                     .await?
                     .is_some_and(|it| it.document.version == cluster.version);
-            if !is_unchanged || !self.half_moved_slots(cluster, &jobs).await.is_empty() {
+            if !is_unchanged || !self.half_moved_slots(cluster, jobs).await.is_empty() {
                 return Ok(None);
             }
         }
@@ -60,6 +60,7 @@ impl Nodes {
     pub(crate) async fn hidden_keys_advice(
         &self,
         place: (&ClusterRef, &Cluster),
+        jobs: &[Job],
         index: usize,
         (master, probe): (&Node, &Probe),
     ) -> Option<Message> {
@@ -69,7 +70,7 @@ impl Nodes {
         {
             return None;
         }
-        let (slots, keys) = self.hidden_keys(place, master).await.ok()??;
+        let (slots, keys) = self.hidden_keys(place, jobs, master).await.ok()??;
         if keys == 0 {
             self.known_processes.note(&master.id, probe, Finding::HidesNoKeys);
             return None;

@@ -544,10 +544,7 @@ impl Nodes {
                     &message!("cluster-up-to-writes", "up to {writes} writes"),
                     &cause,
                 );
-                if !is_cache {
-                    cluster.shards[index].note_stray_loss(&lost);
-                }
-                events.push(lost);
+                events.push(cluster.shards[index].lose_strays(lost, is_cache));
             }
             cluster.change_node(&node.id, |node| {
                 node.needs_resync |= !drops_them;

@@ -165,10 +165,7 @@ impl Provisioner {
         // The mark comes before the replicas do, so that their first copy has it.
         self.nodes.mark_first(&cluster).await;
         let mut push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
-        push.notes.extend(
-            super::default_fence::advice(&cluster)
-                .map(|it| it.filled(&[("NS/NAME", &cluster_ref)])),
-        );
+        push.notes.extend(super::default_fence::advice(&cluster_ref, &cluster));
         Ok(PushReport {
             warnings: [self.first_warnings(&cluster).await, blockers].concat(),
             ..push
@@ -196,7 +193,7 @@ impl Provisioner {
         report.warnings.splice(..0, self.first_warnings(cluster).await);
         report.warnings.extend(self.rehearse_new(cluster_ref, cluster).await);
         report.notes.extend(tag_advice(cluster));
-        report.notes.extend(super::default_fence::advice(cluster));
+        report.notes.extend(super::default_fence::advice(cluster_ref, cluster));
         report
     }
 
@@ -344,6 +341,7 @@ pub(super) fn shards_of(
                 sequence: 0,
                 process: None,
                 placement: Placement::default(),
+                originals: BTreeMap::new(),
             };
             Ok(Node::new(node, member.role))
         });

@@ -103,13 +103,16 @@ impl Configurator {
         let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let cluster = &stored.document;
         let Some(holder) = cluster.shard(index)?.master() else { return Ok(()) };
+        let jobs = self.store.jobs(&cluster_ref).await?;
         let (slots, keys) =
-            self.nodes.hidden_keys((&cluster_ref, cluster), holder).await?.ok_or_else(|| {
-                ShardsError::Conflict(message!(
-                    "cluster-hidden-keys-wait",
-                    "slots are moving or are half moved; finish that first"
-                ))
-            })?;
+            self.nodes.hidden_keys((&cluster_ref, cluster), &jobs, holder).await?.ok_or_else(
+                || {
+                    ShardsError::Conflict(message!(
+                        "cluster-hidden-keys-wait",
+                        "slots are moving or are half moved; finish that first"
+                    ))
+                },
+            )?;
         let mut returned = 0;
         for (shard, owner) in cluster.shards.iter().filter_map(|it| Some((it, it.master()?))) {
             for range in slots.common(&shard.slots).ranges() {

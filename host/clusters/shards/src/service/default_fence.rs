@@ -3,18 +3,18 @@
 //! That limits what a master loses when it is cut off. But only a leader can lift the requirement, so it must not be possible for
 //! one failure to take all replicas and the group's quorum.
 
-use std::net::IpAddr;
-
+use portolan_consensus::is_loopback;
 use portolan_engine::{EngineKind, NodeAddr};
 use portolan_types::{Message, message};
 
 use super::Provisioner;
 use crate::model::{Cluster, Node};
+use crate::names::ClusterRef;
 use crate::nodes::subscribed_sentinels;
 
 impl Provisioner {
     /// Turns the fence on for a cluster that is about to be stored, if it suits. An operator's own `min-replicas-to-write` stays,
-    /// and so does the behaviour of a set that Sentinels watch.
+    /// and so does the behaviour of a set that Sentinels watch. A node that does not answer may have either.
     pub(super) async fn choose_fence(&self, cluster: &mut Cluster) {
         let voters = self.store.group.voter_addresses();
         let voters = Vec::from_iter(voters.iter().filter_map(|it| it.parse().ok()));
@@ -23,32 +23,32 @@ impl Provisioner {
             && can_always_be_lifted(&cluster.shards[0].nodes, &voters)
         {
             let seen = self.nodes.probe_all(cluster).await;
-            let settings = self.nodes.failover_settings(cluster, &seen).await;
-            cluster.is_fenced_by_default = settings.iter().all(|it| it.min_replicas == 0)
-                && subscribed_sentinels(&seen).is_none_or(|it| it == 0);
+            let settings = self.nodes.known_failover_settings(cluster, &seen).await;
+            cluster.is_fenced_by_default =
+                settings.iter().all(|it| it.is_some_and(|it| it.min_replicas == 0))
+                    && subscribed_sentinels(&seen).is_none_or(|it| it == 0);
         }
     }
 }
 
 /// What an operator should know about a fence that nobody has asked for.
-pub(super) fn advice(cluster: &Cluster) -> Option<Message> {
+pub(super) fn advice(cluster_ref: &ClusterRef, cluster: &Cluster) -> Option<Message> {
     (cluster.wanted_replicas().is_some() && cluster.settings.min_replicas_to_write.is_none()).then(|| {
         message!(
             "cluster-fenced-by-default",
             "A master that is cut off from its replicas stops taking writes after about three seconds. \
              `portolan cluster set NS/NAME --min-replicas-to-write 0` declines that."
         )
+        .filled(&[("NS/NAME", cluster_ref)])
     })
 }
 
 /// Whether, whichever node is the master, no host or site can take its replicas together with the quorum.
 fn can_always_be_lifted(nodes: &[Node], voters: &[NodeAddr]) -> bool {
     // A voter on loopback may be on any node's machine.
-    let is_local = |it: &NodeAddr| {
-        it.host() == "localhost" || it.host().parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    };
     let has_quorum_without = |host: &str| {
-        2 * voters.iter().filter(|it| it.host() != host && !is_local(it)).count() > voters.len()
+        2 * voters.iter().filter(|it| it.host() != host && !is_loopback(it.as_str())).count()
+            > voters.len()
     };
     let is_safe = |master: &Node| {
         let mut replicas = nodes.iter().filter(|it| it.id != master.id);

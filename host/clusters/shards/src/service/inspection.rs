@@ -1,5 +1,6 @@
 //! Checks whether nodes can join a cluster.
 
+use std::collections::BTreeMap;
 use std::collections::{HashMap, HashSet};
 
 use futures_util::future::try_join_all;
@@ -151,6 +152,7 @@ impl Inspector {
             sequence: probe.sequence,
             process: probe.process.clone().filter(|_| probe.cluster_state != ClusterState::Gossip),
             placement: Placement::default(),
+            originals: BTreeMap::new(),
         })
     }
 

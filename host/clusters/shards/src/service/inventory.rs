@@ -87,8 +87,9 @@ impl Inventory {
             node.failover_blockers.extend(self.nodes.blockers.of(cluster_ref, &node.id));
         }
         if cluster.uses_gossip() && !cluster.is_watched {
-            self.add_open_slots(cluster_ref, view, cluster, &seen).await?;
-            self.add_hidden_keys(cluster_ref, view, cluster, &seen).await?;
+            let jobs = self.store.jobs(cluster_ref).await?;
+            self.add_open_slots((cluster_ref, cluster), &jobs, view, &seen).await?;
+            self.add_hidden_keys((cluster_ref, cluster), &jobs, view, &seen).await;
         }
         self.add_refusals(cluster_ref, view).await?;
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
@@ -137,42 +138,37 @@ impl Inventory {
     /// Adds the keys that masters have in the slots of other shards, if any slot has ever moved.
     async fn add_hidden_keys(
         &self,
-        cluster_ref: &ClusterRef,
+        place: (&ClusterRef, &Cluster),
+        jobs: &[Job],
         view: &mut ClusterView,
-        cluster: &Cluster,
         seen: &[ProbeResult],
-    ) -> Result<(), ShardsError> {
-        if self.store.jobs(cluster_ref).await?.is_empty() {
-            return Ok(());
+    ) {
+        if jobs.is_empty() {
+            return;
         }
-        let asked = cluster.probed(seen).map(|shard| async move {
+        let asked = place.1.probed(seen).map(|shard| async move {
             let (master, seen) = shard.master()?;
             let probe = seen.as_ref().ok().filter(|it| it.role == Role::Master)?;
-            self.nodes
-                .hidden_keys_advice((cluster_ref, cluster), shard.index, (master, probe))
-                .await
+            self.nodes.hidden_keys_advice(place, jobs, shard.index, (master, probe)).await
         });
         for (view, advice) in view.shards.iter_mut().zip(join_all(Vec::from_iter(asked)).await) {
             view.hidden_keys = advice;
         }
-        Ok(())
     }
 
     /// Adds the half-moved slots that no migration is going to finish by itself.
     async fn add_open_slots(
         &self,
-        cluster_ref: &ClusterRef,
+        (cluster_ref, cluster): (&ClusterRef, &Cluster),
+        jobs: &[Job],
         view: &mut ClusterView,
-        cluster: &Cluster,
         seen: &[ProbeResult],
     ) -> Result<(), ShardsError> {
         let pending = |jobs: &[Job]| {
             let jobs = jobs.iter().filter(|job| job.is_pending() && !job.is_stuck());
             SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
         };
-        // Read the migration queue before and after asking the masters, because a migration may begin or end meanwhile.
-        let jobs = self.store.jobs(cluster_ref).await?;
-        let before = pending(&jobs);
+        let before = pending(jobs);
         let asked = cluster.probed(seen).map(|shard| async move {
             let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;
             Some(self.nodes.open_slots(cluster, master).await)
@@ -183,10 +179,11 @@ impl Inventory {
         if open.iter().any(|it| !it.without(&before).is_empty())
             || jobs.iter().any(|job| job.step().is_some_and(|it| !before.contains(it.slots)))
         {
-            for half in self.nodes.half_moved_slots(cluster, &jobs).await {
+            for half in self.nodes.half_moved_slots(cluster, jobs).await {
                 half.slots.ranges().iter().for_each(|it| open[half.at].insert(*it));
             }
         }
+        // A migration may have begun or ended while the masters were asked.
         let after = pending(&self.store.jobs(cluster_ref).await?);
         for (view, open) in view.shards.iter_mut().zip(open) {
             view.open_slots = open.without(&before).without(&after);

@@ -135,12 +135,7 @@ impl Provisioner {
     ) -> Result<(), ShardsError> {
         let request = self.at_addresses_of(&[lost])?;
         for new in self.joining_nodes(cluster, request, std::slice::from_ref(lost)).await? {
-            let originals = self.nodes.inherited_originals(lost, &new.id)?;
-            let renew = |cluster: &mut Cluster| {
-                cluster.renew_replica(&lost.id, new.clone())?;
-                cluster.change_node(&new.id, |it| it.originals.clone_from(&originals));
-                Ok(())
-            };
+            let renew = |cluster: &mut Cluster| cluster.renew_replica(&lost.id, new.clone());
             self.change(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str(), renew)
                 .await?;
         }
@@ -157,12 +152,6 @@ impl Provisioner {
         let (namespace, name) = (cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str());
         let lost = &cluster.shards[index].nodes;
         let nodes = self.joining_nodes(cluster, request, lost).await?;
-        let mut inherited = vec![];
-        for new in &nodes {
-            if let Some(old) = lost.iter().find(|it| it.addr == new.addr) {
-                inherited.push((&new.id, self.nodes.inherited_originals(old, &new.id)?));
-            }
-        }
         let renew = |now: &mut Cluster| {
             if !ids(&now.shard(index)?.nodes).eq(ids(lost)) {
                 return Err(ShardsError::Conflict(message!(
@@ -171,9 +160,6 @@ impl Provisioner {
                 )));
             }
             now.renew_shard(index, nodes.clone());
-            for (id, originals) in &inherited {
-                now.change_node(id, |it| it.originals.clone_from(originals));
-            }
             Ok(())
         };
         let mut push = self.change(namespace, name, renew).await?;

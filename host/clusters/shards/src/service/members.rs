@@ -144,7 +144,13 @@ impl Provisioner {
             }
             checked = self.inspector.new_nodes(&nodes, &admission).await;
         }
-        Ok(checked?.1)
+        let mut joining = checked?.1;
+        for new in &mut joining {
+            if let Some(old) = lost.iter().find(|it| it.addr == new.addr) {
+                new.originals = self.nodes.inherited_originals(old, &new.id)?;
+            }
+        }
+        Ok(joining)
     }
 
     /// Removes a replica from a shard, and makes the replica forget the cluster. If this fails, the stored cluster is

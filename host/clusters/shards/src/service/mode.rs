@@ -40,7 +40,8 @@ impl Provisioner {
         namespace: &str,
         name: &str,
     ) -> Result<TakeoverPreview, ShardsError> {
-        let cluster = self.store.find(namespace, name).await?.1.document;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let cluster = stored.document;
         let obstacles = match cluster.is_watched {
             true => obstacles(&cluster, &self.nodes.probe_all(&cluster).await),
             false => vec![],
@@ -51,7 +52,7 @@ impl Provisioner {
             mode: Mode::of(cluster.is_watched),
             changes: changes(&cluster)
                 .into_iter()
-                .chain(super::default_fence::advice(&cluster))
+                .chain(super::default_fence::advice(&cluster_ref, &cluster))
                 .collect(),
             obstacles,
         })

@@ -19,7 +19,7 @@ pub(crate) fn spelled(host: &str) -> String {
 
 /// Whether an address is a loopback address, whose traffic no other machine can see. No host name counts except
 /// `localhost`, because others may resolve a name to another address.
-pub(crate) fn is_loopback(addr: &str) -> bool {
+pub fn is_loopback(addr: &str) -> bool {
     let host = host(addr);
     // `127.1` is short for 127.0.0.1. It cannot be a host name, because no name consists only of numbers.
     let is_short =

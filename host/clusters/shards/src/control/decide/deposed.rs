@@ -61,10 +61,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 addr = node.addr
             );
             let lost = writes_lost(shard.index, &amount, &cause);
-            if !inputs.evidence(shard).keeps_nothing {
-                plan.cluster.shards[shard.index].note_stray_loss(&lost);
-            }
-            plan.events.push(lost);
+            let is_cache = inputs.evidence(shard).keeps_nothing;
+            plan.events.push(plan.cluster.shards[shard.index].lose_strays(lost, is_cache));
         }
     }
 }
