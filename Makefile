@@ -71,7 +71,7 @@ screenshots: console
 ## takes a ready program instead. The gate does not include it.
 upgrade-test: packages daemon
 	old=$(if $(OLD),$(abspath $(OLD)),$$(tests/tools/last-release.sh $(LAST_RELEASE))) && PORTOLAN_OLD_BIN=$$old \
-	  cargo test --workspace --test blackbox upgrades::rolling -- --ignored --nocapture
+	  cargo test --workspace --test blackbox -- --ignored --nocapture upgrades::rolling resharding::upgrade
 
 ## `cargo install` builds the last commit in an empty home, and that program changes a record at PowerDNS. The gate does
 ## not include it.

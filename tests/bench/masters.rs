@@ -1,8 +1,10 @@
-//! From the kill of a shard's master until its replica is the master, with default options and three voters.
+//! From the kill of a master that takes writes until its replica is the master, with default options and three voters.
 
 use std::time::{Duration, Instant};
 
-use portolan_tests::{Client, Flavour, PATIENCE, RedisOptions, RedisServer};
+use portolan_tests::{
+    Client, Flavour, ManagedCluster, PATIENCE, RedisOptions, RedisServer, RespClient,
+};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -12,31 +14,45 @@ use crate::{SETTLE, any_moment};
 
 /// Each round has a cluster of its own: a master and its replica.
 const ROUNDS: usize = 5;
+/// How long a client has been writing when the master is killed. The leader probes several times meanwhile.
+const LOAD: Duration = Duration::from_secs(3);
 
-pub(crate) async fn measure(client: &Client) -> [Move; 2] {
+pub(crate) async fn measure(client: &Client) -> Vec<Move> {
     client.post("/api/v1/namespaces", &json!({"namespace": "pairs"})).await;
-    let valkey = RedisOptions::new(Flavour::Valkey9);
-    let mut servers = RedisServer::start_many(2 * ROUNDS, &valkey).await;
-    let mut nodes = RedisServer::start_many(2 * ROUNDS, &RedisOptions::new(Flavour::Kvrocks)).await;
-    let addrs = servers.iter().chain(&nodes).map(RedisServer::addr);
-    for (number, pair) in Vec::from_iter(addrs).chunks(2).enumerate() {
-        let cluster = json!({"name": format!("c{number}"), "nodes": pair, "replicas": 2});
-        let reply = client.post("/api/v1/namespaces/pairs/clusters", &cluster).await;
-        assert_eq!(reply.status, 201, "{}", reply.body);
-    }
-    sleep(SETTLE).await;
-
-    let mut all_ms = [vec![], vec![]];
-    for (servers, all_ms) in [&mut servers, &mut nodes].into_iter().zip(&mut all_ms) {
-        for [master, replica] in servers.as_chunks_mut().0 {
-            all_ms.push(replaced(master, replica).await);
+    let kinds = [
+        ("master killed → replaced, Valkey", RedisOptions::new(Flavour::Valkey9)),
+        ("master killed → replaced, Kvrocks", RedisOptions::new(Flavour::Kvrocks)),
+        ("master killed → replaced, replica set", RedisOptions::standalone(Flavour::Valkey9)),
+    ];
+    let mut moves = vec![];
+    for (kind, (what, options)) in kinds.into_iter().enumerate() {
+        let mut servers = RedisServer::start_many(2 * ROUNDS, &options).await;
+        for (round, pair) in servers.chunks(2).enumerate() {
+            let mut cluster = ManagedCluster::request(pair, 2);
+            cluster["name"] = json!(format!("c{kind}-{round}"));
+            let reply = client.post("/api/v1/namespaces/pairs/clusters", &cluster).await;
+            assert_eq!(reply.status, 201, "{}", reply.body);
         }
+        sleep(SETTLE).await;
+        let mut all_ms = vec![];
+        for [master, replica] in servers.as_chunks_mut().0 {
+            let writing = tokio::spawn(write(master.client().await));
+            sleep(LOAD).await;
+            all_ms.push(replaced(master, replica).await);
+            assert!(writing.await.expect("the writer ends with its master") > 0);
+        }
+        moves.push(Move::new(what, MASTER_REPLACED_MS, all_ms));
     }
-    let [of_valkey, of_kvrocks] = all_ms;
-    [
-        Move::new("master killed → replaced, Valkey", MASTER_REPLACED_MS, of_valkey),
-        Move::new("master killed → replaced, Kvrocks", MASTER_REPLACED_MS, of_kvrocks),
-    ]
+    moves
+}
+
+/// Writes one key after another until the connection ends. Returns how many were taken.
+async fn write(mut client: RespClient) -> u64 {
+    let mut taken = 0;
+    while let Ok(reply) = client.try_call(&["SET", &format!("key-{taken}"), "value"]).await {
+        taken += u64::from(reply.error().is_none());
+    }
+    taken
 }
 
 /// In milliseconds.

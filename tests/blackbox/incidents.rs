@@ -14,6 +14,7 @@ mod joining;
 mod kvctl;
 mod leaving;
 mod less_data;
+mod lost_host;
 mod lost_servers;
 mod migration_source;
 mod migration_target;

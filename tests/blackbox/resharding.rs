@@ -13,6 +13,7 @@ mod refused_writes;
 mod reused_servers;
 mod scanning;
 mod second_copy;
+mod upgrade;
 mod value_types;
 mod waiting_clients;
 mod waves;

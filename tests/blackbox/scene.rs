@@ -235,6 +235,15 @@ impl Scene {
         self.probed().await;
     }
 
+    /// Waits until the first node has this `min-replicas-to-write`.
+    pub(crate) async fn needs_replicas(&self, count: &str) {
+        self.until("the master has that fence", async || {
+            let fence = self.nodes[0].config("min-replicas-to-write").await;
+            (fence == count).then_some(()).ok_or(fence)
+        })
+        .await;
+    }
+
     /// Waits until another node than `old` is the master of shard 0, and returns it.
     pub(crate) async fn successor_of(&self, old: usize) -> usize {
         let new = self

@@ -115,6 +115,11 @@ struct Contents {
     invitation: Option<String>,
 }
 
+/// The program of the last release.
+pub(crate) fn last_release() -> PathBuf {
+    env::var_os("PORTOLAN_OLD_BIN").expect("run `make upgrade-test`").into()
+}
+
 fn unpack(release: &Path, data: &Path) {
     fs::create_dir_all(data).unwrap();
     let mut tar = Command::new("tar");

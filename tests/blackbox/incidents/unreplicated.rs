@@ -15,6 +15,12 @@ const KEYS: usize = 5_000;
 
 /// A replica set whose master has stopped, with writes that did not reach its only replica.
 async fn stopped_with_more(flavour: Flavour) -> Scene {
+    let mut scene = with_more(flavour).await;
+    stop_master(&mut scene).await;
+    scene
+}
+
+async fn with_more(flavour: Flavour) -> Scene {
     let network = Arc::new(Network::new(3));
     let options = RedisOptions::standalone(flavour).with_config_file();
     let nodes = RedisServer::start_on(&network, 1..3, &options).await;
@@ -25,15 +31,34 @@ async fn stopped_with_more(flavour: Flavour) -> Scene {
     scene.write(KEYS).await;
     scene.probed().await;
     scene.probed().await;
+    scene
+}
+
+async fn stop_master(scene: &mut Scene) {
     // A master that stops waits for a connected replica, and its kernel would go on sending.
     scene.nodes[1].call(&["CLIENT", "KILL", "TYPE", "master"]).await;
     scene.nodes[0].call(&["CLIENT", "KILL", "TYPE", "slave"]).await;
-    match flavour {
+    match scene.nodes[0].flavour() {
         // It would wait for its thread that feeds the replica, which is stuck in a write.
         Flavour::Kvrocks => scene.nodes[0].kill(),
         _ => scene.nodes[0].shut_down().await,
     }
-    scene
+}
+
+on_servers!(without_portolan_a_short_stop_loses_no_write: redis_7, valkey, kvrocks);
+async fn without_portolan_a_short_stop_loses_no_write(flavour: Flavour) {
+    let mut scene = with_more(flavour).await;
+    scene.group.members[0].kill9();
+    stop_master(&mut scene).await;
+    scene.nodes[1].reconnect_to(&scene.nodes[0]);
+    scene.nodes[0].restart().await;
+    for node in &scene.nodes {
+        eventually("the node has all writes", async || {
+            let keys = node.keys().await.len();
+            (keys == KEYS + 10).then_some(()).ok_or(keys.to_string())
+        })
+        .await;
+    }
 }
 
 on_servers!(a_master_with_unreplicated_writes_in_its_files_is_awaited: redis_7, valkey, kvrocks);
@@ -106,18 +131,10 @@ async fn writes_taken_behind_a_cut(declines_fence: bool) -> (Scene, usize) {
     let mut scene =
         Scene::of(Setup { network: Some(network.clone()), ..as_sentinels(1) }, nodes, 3).await;
     scene.all_follow(0).await;
-    let has = async |scene: &Scene, count: &str| {
-        let is_set = async || {
-            Some(scene.nodes[0].config("min-replicas-to-write").await)
-                .filter(|it| it == count)
-                .ok_or(String::new())
-        };
-        scene.until("the master needs that many replicas", is_set).await
-    };
-    has(&scene, "1").await;
+    scene.needs_replicas("1").await;
     if declines_fence {
         portolan(&scene.group, "cluster set ns/c --min-replicas-to-write 0").await;
-        has(&scene, "0").await;
+        scene.needs_replicas("0").await;
     }
     let others = [0, 2, 3];
     others.into_iter().for_each(|host| network.cut(host, 1));

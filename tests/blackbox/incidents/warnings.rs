@@ -65,24 +65,3 @@ async fn kvrocks_that_compares_no_histories_or_keeps_no_log_is_warned_of() {
     warns_of(without_log, &["disable_wal"]).await;
     warns_of(careful, &[]).await;
 }
-
-#[tokio::test]
-async fn nodes_that_are_listed_host_by_host_are_spread() {
-    let mut nodes = vec![];
-    for host in [2, 2, 3, 3] {
-        let host = [127, 0, 0, host].into();
-        nodes.push(
-            RedisServer::start(RedisOptions { host, ..RedisOptions::new(Flavour::Redis7) }).await,
-        );
-    }
-    let group = Cluster::start_with(brisk()).await;
-    let addrs = Vec::from_iter(nodes.iter().map(RedisServer::addr)).join(",");
-    let said =
-        portolan(&group, &format!("cluster create ns/c --nodes-per-shard 2 --nodes {addrs}")).await;
-    assert!(said.contains("are spread") && !said.contains("all copies in one place"), "{said}");
-    let shards = group.client(0).get(&format!("{CLUSTER}/shards")).await.json();
-    for shard in shards["data"]["shards"].as_array().unwrap() {
-        let [master, replica] = [0, 1].map(|it| &shard["nodes"][it]["addr"].as_str().unwrap()[..9]);
-        assert_ne!(master, replica, "{shards}");
-    }
-}

@@ -85,22 +85,12 @@ async fn members_name(scene: &Scene, nodes: [Option<usize>; 3]) {
         .await;
 }
 
-/// Waits until the first node has this `min-replicas-to-write`.
-async fn needs_replicas(scene: &Scene, count: &str) {
-    scene
-        .until("the master has that fence", async || {
-            let fence = scene.nodes[0].config("min-replicas-to-write").await;
-            (fence == count).then_some(()).ok_or(fence)
-        })
-        .await;
-}
-
 #[tokio::test]
 async fn members_name_one_master_and_count_the_writes_of_the_other() {
     let (network, mut scene) = under_portolan(&RedisOptions::standalone(Flavour::Redis7)).await;
-    needs_replicas(&scene, "1").await;
+    scene.needs_replicas("1").await;
     scene.set(json!({"min_replicas_to_write": 0})).await;
-    needs_replicas(&scene, "0").await;
+    scene.needs_replicas("0").await;
     let application = idle_client(&scene.nodes[0]).await;
     split(&network);
     let new = scene.successor_of(0).await;
@@ -122,7 +112,7 @@ async fn members_name_one_master_and_count_the_writes_of_the_other() {
 async fn with_a_fence_only_one_master_takes_writes() {
     let options = RedisOptions::standalone(Flavour::Valkey9);
     let (network, mut scene) = under_portolan(&options).await;
-    needs_replicas(&scene, "1").await;
+    scene.needs_replicas("1").await;
     split(&network);
     let new = scene.successor_of(0).await;
     members_name(&scene, [Some(new), Some(new), None]).await;

@@ -2,11 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, Reply, Rng, Setup, built_plugins};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, Reply, Resp, Rng, Setup, built_plugins};
 use serde_json::{Value, json};
 
 use crate::scene::{Scene, brisk};
-use crate::stage::{CLUSTER, key_in};
+use crate::stage::{CLUSTER, config_set, key_in};
 
 pub(super) const MIB: u64 = 1 << 20;
 
@@ -89,6 +89,42 @@ impl Scene {
     pub(super) async fn moves(&self, body: Value) -> Value {
         let id = self.migrate(body).await[0];
         self.job_ends(id, "done").await
+    }
+
+    /// Migrates [`SLOTS`] to the second shard, and returns the migration's id while its first step is in transit.
+    pub(super) async fn holds_first_step(&self) -> u64 {
+        let source = &self.nodes[0];
+        let forks = source.info("total_forks").await;
+        match source.flavour() {
+            Flavour::Redis7 => {
+                assert_eq!(source.call(&["CLIENT", "PAUSE", "60000", "WRITE"]).await, Resp::ok());
+            }
+            Flavour::Kvrocks => config_set(source, "migrate-batch-rate-limit-mb", "1").await,
+            _ => config_set(source, "rdb-key-save-delay", "10000").await,
+        }
+        let id = self.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
+        self.until("the first step has begun", async || {
+            let has_begun = match source.flavour() {
+                Flavour::Redis7 => source.call(&["CLUSTER", "NODES"]).await.text().contains("->-"),
+                Flavour::Kvrocks => {
+                    source.call(&["CLUSTER", "INFO"]).await.text().contains(": start")
+                }
+                _ => source.info("total_forks").await != forks,
+            };
+            has_begun.then_some(()).ok_or(String::new())
+        })
+        .await;
+        id
+    }
+
+    /// Ends [`Scene::holds_first_step`].
+    pub(super) async fn lets_step_go(&self) {
+        let source = &self.nodes[0];
+        match source.flavour() {
+            Flavour::Redis7 => assert_eq!(source.call(&["CLIENT", "UNPAUSE"]).await, Resp::ok()),
+            Flavour::Kvrocks => {}
+            _ => config_set(source, "rdb-key-save-delay", "0").await,
+        }
     }
 
     /// Waits until a migration has ended, which must be in this state.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_tests::{Flavour, Network, RedisOptions, RedisServer, Resp, eventually};
+use portolan_tests::{Flavour, Network, RedisOptions, RedisServer};
 use serde_json::{Value, json};
 
 use super::cluster::{KEYS, MIB, SLOTS, refusals, with_data};
 use crate::scene::{Scene, brisk, portolan, throughout};
-use crate::stage::{config_set, on_servers};
+use crate::stage::on_servers;
 
 const SOURCE: usize = 0;
 const TARGET: usize = 2;
@@ -96,31 +96,9 @@ async fn a_replica_that_has_keys_without_knowing_of_their_slots_confirms_nothing
 
 /// Starts a migration, and cuts the target from its replica after the first step has begun and before it ends.
 async fn cut_within_a_step(scene: &Scene) -> u64 {
-    let source = &scene.nodes[SOURCE];
-    let forks = source.info("total_forks").await;
-    match source.flavour() {
-        Flavour::Redis7 => {
-            assert_eq!(source.call(&["CLIENT", "PAUSE", "60000", "WRITE"]).await, Resp::ok());
-        }
-        Flavour::Kvrocks => config_set(source, "migrate-batch-rate-limit-mb", "1").await,
-        _ => config_set(source, "rdb-key-save-delay", "10000").await,
-    }
-    let id = scene.migrate(json!({"target": 1, "slot": SLOTS})).await[0];
-    eventually("the first step has begun", async || {
-        let has_begun = match source.flavour() {
-            Flavour::Redis7 => source.call(&["CLUSTER", "NODES"]).await.text().contains("->-"),
-            Flavour::Kvrocks => source.call(&["CLUSTER", "INFO"]).await.text().contains(": start"),
-            _ => source.info("total_forks").await != forks,
-        };
-        has_begun.then_some(()).ok_or("not yet")
-    })
-    .await;
+    let id = scene.holds_first_step().await;
     scene.nodes[TARGET].cut_from(&scene.nodes[ITS_REPLICA]);
-    match source.flavour() {
-        Flavour::Redis7 => assert_eq!(source.call(&["CLIENT", "UNPAUSE"]).await, Resp::ok()),
-        Flavour::Kvrocks => {}
-        _ => config_set(source, "rdb-key-save-delay", "0").await,
-    }
+    scene.lets_step_go().await;
     id
 }
 

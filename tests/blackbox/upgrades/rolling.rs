@@ -1,7 +1,6 @@
 //! A group of three of the last release is upgraded under load, one member at a time. `make upgrade-test` runs it.
 
-use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use portolan_consensus::Versions;
@@ -9,10 +8,9 @@ use portolan_tests::{Client, Daemon, NameServer, Workload, binary, dig, eventual
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::last_release;
 use crate::dns_vendors::Steered;
 
-/// Names the program of the last release.
-const OLD_VARIABLE: &str = "PORTOLAN_OLD_BIN";
 const RECORDS: &str = "dns/zones/example.test/records";
 const CONFIG: &str = r#"
     checks.private_networks = ["127.0.0.0/8"]
@@ -196,7 +194,7 @@ impl Group {
 }
 
 async fn roll(is_secure: bool) {
-    let old = PathBuf::from(env::var_os(OLD_VARIABLE).expect("run `make upgrade-test`"));
+    let old = last_release();
     let new = binary();
     let versions = [&old, &new].map(|program| run(program, "--version", &[]));
     assert_ne!(versions[0], versions[1], "both programs are the same");
