@@ -118,8 +118,11 @@ async fn keys_that_a_target_drops_while_the_leader_stands_still_are_reported() {
     })
     .await;
     scene.daemon().resume();
-    assert!(scene.missing().await > 0);
-    assert!(scene.trouble("writes-lost").await.contains("has refused keys"));
+    let (missing, trouble) = (scene.missing().await, scene.trouble("writes-lost").await);
+    assert!(
+        missing > 0 && trouble.contains(&format!("up to {missing} of them")),
+        "{missing}: {trouble}"
+    );
 }
 
 // Both servers crash if an import arrives while their last snapshot has failed.

@@ -66,6 +66,14 @@ fn whatever_disturbs_a_move_it_costs_no_key_unreported() {
     assert_eq!(*failed.lock(), [0; 0], "{replay}");
 }
 
+/// In 83 a migration is cancelled before a key has moved, in 125 Redis drops keys within a step of milliseconds, and in 181
+/// a big key moves to a target that is nearly full.
+#[test]
+fn seeds_that_have_failed_pass() {
+    ahead_of_other_tests();
+    [83, 125, 181].into_iter().for_each(play);
+}
+
 #[tokio::main(worker_threads = 1)]
 async fn play(seed: u64) {
     let scenario = Scenario::of(seed);

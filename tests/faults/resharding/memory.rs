@@ -75,6 +75,17 @@ impl Weights {
     }
 }
 
+/// Raises the limits. Reading a big key takes several times its size, and would evict other keys.
+pub(crate) async fn make_room_for_audit(testbed: &Testbed) {
+    for node in testbed.nodes.iter().filter(|it| it.is_running()) {
+        if node.flavour() != Flavour::Kvrocks && node.config("maxmemory").await != "0" {
+            let [peak] = info_figures(node, ["used_memory_peak"]).await;
+            testbed.note(format!("{} has used at most {peak} bytes", node.addr()));
+            assert_eq!(node.call(&["CONFIG", "SET", "maxmemory", "1gb"]).await, Resp::ok());
+        }
+    }
+}
+
 /// How many keys the living servers have evicted. Notes their memory, too.
 pub(crate) async fn evicted_keys(testbed: &Testbed) -> usize {
     if testbed.scenario.flavour == Flavour::Kvrocks {

@@ -127,10 +127,13 @@ pub(crate) fn judge(scenario: &Scenario, found: &Findings) -> Vec<Harm> {
     checks.iter().filter_map(|check| check(scenario, found)).collect()
 }
 
-/// The most keys that the events allow for: "has lost at least N keys", or the keys that an unconfirmed step had. Keys that
-/// clients create meanwhile hide as many lost ones from the first figure.
+/// The most keys that the events allow for: "has lost at least N keys", the keys that an unconfirmed step had, or those that a target
+/// has refused. Keys that clients create meanwhile hide as many lost ones from the first figure.
 pub(crate) fn reported_keys(events: &[Event]) -> usize {
     let count = |event: &Event| {
+        if let Some((_, refused)) = event.text.split_once("keys or writes, up to ") {
+            return refused.split_once(' ')?.0.parse().ok();
+        }
         let (_, amount) = event
             .text
             .split_once(", which had ")

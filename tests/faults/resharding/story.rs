@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::dataset::{Condition, Dataset};
 use crate::defects::Defect;
 use crate::disturbance::{self, Death, Outset};
-use crate::memory::{Weights, evicted_keys};
+use crate::memory::{Weights, evicted_keys, make_room_for_audit};
 use crate::operator::{self, Move};
 use crate::oracle::{Account, Audit, Figures, Findings, lost_step, reported_keys};
 use crate::scenario::{Disturbance, Limit, Operation};
@@ -65,6 +65,7 @@ pub(crate) async fn play(testbed: &mut Testbed, defect: Option<Defect>) -> Findi
         testbed.insist("DELETE", "/shards/0", &Value::Null).await;
     }
     let (sessions, writes) = (sessions.finish().await, writer.finish().await);
+    make_room_for_audit(testbed).await;
     let audit = audit(testbed, &dataset, &sessions, &writes, seen.death.as_ref()).await;
     testbed.note("the audit is done");
 

@@ -6,6 +6,7 @@ use std::{fs, io};
 use tempfile::TempDir;
 
 use super::{Flavour, RedisServer};
+use crate::resp::Resp;
 use crate::wait::eventually;
 
 /// A copy of a server's data directory.
@@ -44,8 +45,12 @@ impl RedisServer {
 
     /// Stops it as a service manager does, so that it saves its data if it has save points.
     pub async fn shut_down(&mut self) {
-        // The server closes the connection without an answer.
-        let _ = self.try_call(&["SHUTDOWN"]).await;
+        // The server closes the connection without an answer. A replica refuses while it writes its first log.
+        eventually("the server agrees to stop", async || {
+            let reply = self.try_call(&["SHUTDOWN"]).await.ok();
+            reply.as_ref().and_then(Resp::error).map_or(Ok(()), |error| Err(error.to_owned()))
+        })
+        .await;
         eventually("the server has ended", async || {
             self.has_ended().then_some(()).ok_or("it runs")
         })

@@ -58,7 +58,7 @@ pub(super) fn alarm(
 }
 
 /// The keys that a Redis or Valkey target has evicted during a step. If the step `was_atomic` and has arrived, also those
-/// that it has refused, which it does not count.
+/// that it has refused. It counts commands, and a big key takes several.
 pub(super) fn discarded(
     (job, step): (&Job, &Step),
     route: Route<'_>,
@@ -66,11 +66,13 @@ pub(super) fn discarded(
     (rule, was_atomic): (FillRule, bool),
 ) -> Option<LostKeys> {
     let (addr, id, slots) = (&route.target.addr, job.id, step.slots);
-    if was_atomic && now.dropped_commands > before.dropped_commands {
+    let dropped = now.dropped_commands.zip(before.dropped_commands);
+    let dropped = dropped.map_or(0, |(now, before)| now.saturating_sub(before));
+    if was_atomic && dropped > 0 {
         let cause = message!(
             "cluster-target-has-dropped",
-            "{addr} has refused keys or writes that migration {id} sent with the slots {slots}, and has taken the \
-             slots without them; its log says why"
+            "{addr} has refused keys or writes, up to {dropped} of them, that migration {id} sent with the slots {slots}, and \
+             has taken the slots without them; its log says why"
         );
         return Some(LostKeys { keys: 0, cause });
     }

@@ -316,8 +316,8 @@ impl Decision {
         if seen.report.target.is_ok() {
             step.returning = SlotSet::default();
         }
-        self.job.keys_moved =
-            self.job.keys_moved.map(|it| it.saturating_sub(std::mem::take(&mut step.keys_ahead)));
+        let undone = std::mem::take(&mut step.keys_ahead);
+        self.job.keys_moved = Some(self.job.moved().keys.saturating_sub(undone));
         self.frees_clients = cluster.uses_gossip();
         self.memory.stop_waiting();
         self.end_step(step, false);
