@@ -202,8 +202,9 @@ impl Move {
             }
             None => {
                 let job = self.jobs(testbed).await.remove(0);
-                let [slots, keys, bytes] =
-                    ["slots_done", "keys_moved", "bytes_moved"].map(|it| &job[it]);
+                // A migration has no such figures before its first step.
+                let [slots, keys, bytes] = ["slots_done", "keys_moved", "bytes_moved"]
+                    .map(|it| job[it].as_u64().unwrap_or(0));
                 let moved = json!({"slots": slots, "keys": keys, "bytes": bytes});
                 (job, moved)
             }
