@@ -19,8 +19,6 @@ use crate::world::{Servers, Settings};
 
 /// Keys with this prefix belong to the first of three shards.
 const TAG: &str = "{b}";
-/// How long each client waits for a reply.
-const WRITERS: [Duration; 3] = [IMPATIENT, PATIENCE, PATIENCE];
 const SENTINELS_DEFAULT: Duration = Duration::from_secs(30);
 /// The clients' writes, and the commands that read or replicate.
 const NO_CHANGES: &str = "setnx incr incrby rpush lpop type strlen getrange llen pttl \
@@ -182,7 +180,7 @@ impl Servers for Database {
             .map(|it| it.daemon.sentinel_address());
         let sentinels = Vec::from_iter(self.sentinels.iter().map(RedisSentinel::addr).chain(port));
         let (nodes, mut clients) = ([0, 1].map(|host| self.node(host).addr()), Clients::default());
-        for patience in WRITERS {
+        for patience in [IMPATIENT, PATIENCE, PATIENCE] {
             clients.start(|receipts| write(sentinels.clone(), nodes.clone(), patience, receipts));
         }
         clients
@@ -217,21 +215,6 @@ impl Servers for Database {
             Disturbance::Interruption(_, Action::Handover, _) => Duration::MAX,
             _ => Duration::from_secs(1),
         }
-    }
-
-    /// Kvrocks sleeps for a second before it obeys: once as the held replica, and in a replica set once as the fenced master.
-    fn toll(&self, disturbance: Disturbance) -> Duration {
-        use Disturbance::{CleanStop, Restart};
-        let node = self.node(0);
-        let is_fenced =
-            matches!(disturbance, Restart(Victim::Primary) | CleanStop(Victim::Primary))
-                && node.flavour() == Flavour::Kvrocks
-                && !node.options().cluster;
-        Duration::from_secs(is_fenced.into())
-    }
-
-    fn in_flight(&self) -> usize {
-        WRITERS.len()
     }
 
     async fn lost(&self, primary: u8, receipts: &[String]) -> usize {

@@ -6,7 +6,7 @@ use portolan_types::mode::Mode;
 use tokio::time::sleep;
 
 use crate::defects::Defect;
-use crate::schedule::{Action, Disturbance, Exit, Schedule, Victim};
+use crate::schedule::{Action, Disturbance, Exit, Schedule};
 use crate::world::World;
 
 /// Two equal outages can look so different, because clients retry and the servers share processors.
@@ -62,10 +62,7 @@ pub(crate) async fn judge(schedule: &Schedule, defect: Option<Defect>) -> Result
         // An operator has ordered that outage, and a killed member ends it only after its start.
         let is_ordered =
             matches!(disturbance, Disturbance::Interruption(Exit::Killed, Action::Handover, _));
-        let allowed = lasted
-            + twin_outage.saturating_sub(twin_lasted)
-            + RESOLUTION
-            + ours.servers.toll(disturbance);
+        let allowed = lasted + twin_outage.saturating_sub(twin_lasted) + RESOLUTION;
         if lost > 0 && is_brief {
             return Err(Harm::NeedlessLoss);
         }
@@ -73,8 +70,7 @@ pub(crate) async fn judge(schedule: &Schedule, defect: Option<Defect>) -> Result
             return Err(Harm::LongerOutage);
         }
         reported += lost;
-        let has_lost_its_files = disturbance == Disturbance::EmptiedPod(Victim::Primary);
-        if lost > if has_lost_its_files { ours.servers.in_flight() } else { 0 } {
+        if lost > 0 {
             ours.resume_portolan().await;
             if ours.loss_reports().await == reports_before {
                 return Err(Harm::UnreportedLoss);

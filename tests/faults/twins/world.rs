@@ -41,14 +41,6 @@ pub(crate) trait Servers {
     async fn primary(&self, portolan: Option<&Member>) -> Result<u8, String>;
     /// For how long the manual lets a disturbance of the primary last before Portolan acts.
     fn patience(&self, disturbance: Disturbance) -> Duration;
-    /// The outage that the manual says a precaution of Portolan's costs on these servers, beyond the usual second.
-    fn toll(&self, _: Disturbance) -> Duration {
-        Duration::ZERO
-    }
-    /// How many acknowledged writes a killed primary can take along that no server shows afterwards.
-    fn in_flight(&self) -> usize {
-        0
-    }
     /// How much of what the clients were told no longer holds.
     async fn lost(&self, primary: u8, receipts: &[String]) -> usize;
     /// How often Portolan has reported something that loses what clients were told.
