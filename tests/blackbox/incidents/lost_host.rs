@@ -4,6 +4,7 @@ use portolan_tests::{Cluster, ClusterClient, Flavour, RedisOptions, RedisServer,
 use tokio::process::Command;
 
 use crate::scene::{brisk, portolan};
+use crate::stage::CLUSTER;
 
 const KEYS: i64 = 300;
 
@@ -44,6 +45,11 @@ async fn nodes_that_are_listed_host_by_host_are_spread() {
     let line = format!("cluster create ns/c --nodes-per-shard 2 --nodes {}", addrs.join(","));
     let said = portolan(&group, &line).await;
     assert!(said.contains("are spread") && !said.contains("all copies in one place"), "{said}");
+    let shards = group.client(0).get(&format!("{CLUSTER}/shards")).await.json();
+    for shard in shards["data"]["shards"].as_array().unwrap() {
+        let [master, replica] = [0, 1].map(|it| &shard["nodes"][it]["addr"].as_str().unwrap()[..9]);
+        assert_ne!(master, replica, "{shards}");
+    }
     outlives_the_first_host(nodes).await;
 }
 

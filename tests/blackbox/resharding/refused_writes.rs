@@ -119,10 +119,9 @@ async fn keys_that_a_target_drops_while_the_leader_stands_still_are_reported() {
     .await;
     scene.daemon().resume();
     let (missing, trouble) = (scene.missing().await, scene.trouble("writes-lost").await);
-    assert!(
-        missing > 0 && trouble.contains(&format!("up to {missing} of them")),
-        "{missing}: {trouble}"
-    );
+    assert!(missing > 0);
+    let count = format!("has refused keys or writes, up to {missing} of them");
+    assert!(trouble.contains(&count), "{missing}: {trouble}");
 }
 
 // Both servers crash if an import arrives while their last snapshot has failed.

@@ -11,7 +11,7 @@ use crate::upgrades::last_release;
 async fn upgrade(scene: &mut Scene, index: usize) {
     let mut member = scene.group.members.remove(index).program(&binary());
     if member.is_running() {
-        member.stop().await;
+        assert!(member.stop().await.success(), "{}", member.log());
     }
     member.start_ready().await;
     scene.group.members.insert(index, member);
